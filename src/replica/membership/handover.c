@@ -55,6 +55,15 @@ static member_set able(const struct replica *r)
            disks_with_space(r, replica_now(r)) & ~((member_set)1 << self);
 }
 
+/* Those of them that this member can transfer to. A link may fail in one direction only. */
+static member_set targets(const struct replica *r)
+{
+    member_set set = able(r);
+    for (uint32_t i = 0; i < r->era.configuration.count; i++)
+        set &= ~((member_set)probes_unheard_by(r, i) << i);
+    return set;
+}
+
 static bool is_witness(const struct replica *r, uint16_t node)
 {
     return r->era.configuration.members[members_index(r, node)].rank == 0;
@@ -74,9 +83,9 @@ static uint16_t best_of(const struct replica *r, member_set set)
 uint16_t handover_successor(const struct replica *r)
 {
     const struct member *members = r->era.configuration.members;
-    member_set set = able(r);
+    member_set set = targets(r);
     uint16_t highest = best_of(r, set);
-    if ((set & health_suspects(r)) != 0)
+    if (set != able(r) || (set & health_suspects(r)) != 0)
         return highest;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         if ((set >> i & 1) != 0 && members[i].rank < members[members_index(r, highest)].rank)
@@ -111,7 +120,7 @@ static member_set members_kept_up(struct replica *r, uint64_t now)
     struct handover *h = r->handover;
     uint8_t own = r->era.configuration.members[members_index(r, r->self)].rank;
     uint64_t patience = own == 0 ? 0 : KEPT_UP * r->config.election_ns;
-    member_set set = able(r);
+    member_set set = targets(r);
     member_set kept = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         const struct member *member = &r->era.configuration.members[i];
@@ -186,7 +195,7 @@ static bool is_needed(const struct replica *r)
 
 static bool resign(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
-    member_set better = health_better(r) & able(r);
+    member_set better = health_better(r) & targets(r);
     if (better == 0 || is_needed(r) || !list_empty(&r->handover->asked) ||
         !try_now(r, now, r->config.lease_ns))
         return false;

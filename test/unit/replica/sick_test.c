@@ -488,6 +488,36 @@ static void a_new_leader_that_reaches_fewer_members_gets_time_to_transfer(void *
     finish(&s);
 }
 
+/* The leader hears all members, but two do not hear it. One of those has the next highest rank. The
+ * transfer must succeed before the others have to ignore the leader, which they cannot always do.
+ */
+static void a_leader_transfers_only_to_a_member_that_hears_it(void **state)
+{
+    struct scene s = begin_in(cluster_new(2, 5));
+    uint32_t deaf = (s.first + 1) % 5;
+    uint32_t also_deaf = (s.first + 2) % 5;
+    (void)state;
+    prefer_first(&s);
+    cluster_change_rank(s.c, s.first, deaf, 4);
+    cluster_run(s.c, SECONDS);
+    cluster_cut(s.c, s.first, deaf, true);
+    cluster_cut(s.c, s.first, also_deaf, true);
+    cluster_cut(s.c, (s.first + 3) % 5, (s.first + 4) % 5, true); /* all four reach equally many */
+    cluster_run(s.c, 2500 * MS);
+    uint16_t at_shutdown = handover_successor(cluster_replica(s.c, s.first));
+    assert_int_not_equal(at_shutdown, NODE_NONE);
+    assert_int_not_equal(at_shutdown, deaf + 1);
+    assert_int_not_equal(at_shutdown, also_deaf + 1);
+    for (uint32_t tick = 0; tick < 800; tick++) {
+        cluster_run(s.c, 10 * MS);
+        for (uint32_t i = 0; i < 5; i++)
+            assert_false(handover_ignores(cluster_replica(s.c, i), (int)s.first));
+    }
+    assert_prompt(&s, deaf);
+    assert_prompt(&s, also_deaf);
+    finish(&s);
+}
+
 int main(void)
 {
     int failed = 0;
@@ -512,6 +542,7 @@ int main(void)
         cmocka_unit_test(disks_that_are_all_slow_change_no_leader),
         cmocka_unit_test(links_that_are_all_overloaded_change_no_leader),
         cmocka_unit_test(a_new_leader_that_reaches_fewer_members_gets_time_to_transfer),
+        cmocka_unit_test(a_leader_transfers_only_to_a_member_that_hears_it),
         cmocka_unit_test(a_distant_leader_stays),
         cmocka_unit_test(jitter_below_the_distance_of_a_voter_is_no_sickness),
         cmocka_unit_test(a_malformed_probe_is_dropped),
