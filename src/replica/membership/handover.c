@@ -85,7 +85,7 @@ uint16_t handover_successor(const struct replica *r)
     const struct member *members = r->era.configuration.members;
     member_set set = targets(r);
     uint16_t highest = best_of(r, set);
-    if (set != able(r) || (set & health_suspects(r)) != 0)
+    if ((set & health_suspects(r)) != 0)
         return highest;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         if ((set >> i & 1) != 0 && members[i].rank < members[members_index(r, highest)].rank)

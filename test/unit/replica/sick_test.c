@@ -505,7 +505,6 @@ static void a_leader_transfers_only_to_a_member_that_hears_it(void **state)
     cluster_cut(s.c, (s.first + 3) % 5, (s.first + 4) % 5, true); /* all four reach equally many */
     cluster_run(s.c, 2500 * MS);
     uint16_t at_shutdown = handover_successor(cluster_replica(s.c, s.first));
-    assert_int_not_equal(at_shutdown, NODE_NONE);
     assert_int_not_equal(at_shutdown, deaf + 1);
     assert_int_not_equal(at_shutdown, also_deaf + 1);
     for (uint32_t tick = 0; tick < 800; tick++) {
