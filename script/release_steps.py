@@ -2,6 +2,7 @@
 import dataclasses
 import fnmatch
 import functools
+import glob
 import json
 import pathlib
 import re
@@ -35,7 +36,8 @@ def named_by(file: str) -> list[str]:
     """The modules of test/system that a file imports or starts, and the pages that it reads."""
     text = pathlib.Path(file).read_text(encoding="utf-8") if file.endswith(".py") and pathlib.Path(file).exists() else ""
     modules = re.findall(r"(?m)^ *(?:from|import) (\w+)", text) + re.findall(r'(\w+)\.py"', text)
-    return [f"test/system/{module}.py" for module in modules] + re.findall(r'"([\w/-]+\.md)"', text)
+    files = [file for module in modules for file in glob.glob(f"test/system/{module}/*.py") or [f"test/system/{module}.py"]]
+    return files + re.findall(r'"([\w/-]+\.md)"', text)
 
 
 def own_files(name: str, words: list[str]) -> frozenset[str]:
