@@ -523,7 +523,7 @@ static void map_regions(struct race *race)
         world->sites[a].clients = 1.0 / world->count;
         for (uint32_t b = 0; b < world->count; b++) {
             double rtt = region_round_trip_ms(race->regions[a], race->regions[b]);
-            world->rtt[a][b] = fmax(rtt, a == b ? PLAN_WITHIN_A_SITE : 2 * PLAN_WITHIN_A_SITE);
+            world->rtt[a][b] = a == b ? 0 /* loopback */ : fmax(rtt, 2 * PLAN_WITHIN_A_SITE);
             race->longest = fmax(race->longest, world->rtt[a][b]);
         }
     }
