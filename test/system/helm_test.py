@@ -222,19 +222,10 @@ def check_subchart(helm, check):
     check("a subchart finds its rules", objects["PrometheusRule", "shop-locks"]["spec"]["groups"])
 
 
-def find_helm():
-    for path in os.path.join(cluster.ROOT, "build/foreign/helm/env/bin"), None:
-        if found := shutil.which("helm", path=path):
-            return found
-    if cluster.LEVEL == "nightly":
-        return kubelet.helm()
-    raise cluster.Unavailable("helm is not installed: put it on PATH (a nightly run gets it from conda-forge if micromamba is installed)")
-
-
 def test(run):
     check = cluster.Checks()
     check_copies(run, check)
-    helm = Helm(run, os.path.abspath(run.arguments.helm or find_helm()))
+    helm = Helm(run, os.path.abspath(run.arguments.helm or shutil.which("helm") or kubelet.helm()))
     done = helm.call("lint", "--strict", CHART)
     check("helm lint", done.returncode == 0, done.stdout + done.stderr)
     for part in check_options, check_safety, check_hook, check_policies, check_subchart:
@@ -244,5 +235,5 @@ def test(run):
 
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
-    parser.add_argument("--helm", help="the program (default: from build/foreign or PATH)")
+    parser.add_argument("--helm", help="the program (default: from PATH, or else from conda-forge)")
     cluster.main(test, parser.parse_args())
