@@ -114,6 +114,12 @@ def from_nothing(check, project):
     check("a failure names its log", status == 1 and "FAILED: build/gate/planted-" in project.text, project.text)
     check("a skipped stage is not green", "all tests were skipped" in project.text and "needs a tool" in project.text, project.text)
     check.equal("only what has not passed runs again", project.run(), (0, {"planted", "upgrade"}))
+    for file in next(project.root.glob("build/gate/system-*.sample")), project.root / "build/gate/unit.results":
+        file.write_text(file.read_text()[:40])
+        check(f"a truncated {file.suffix} file is named", project.run("--table")[0] == 1 and f"{file.name} is damaged" in project.text,
+              project.text)
+        file.unlink()
+        check.equal("and deleting it helps", project.run()[0], 0)
     return stages, samples
 
 
