@@ -68,7 +68,9 @@ def refusals(check: cluster.Checks, r: Restores) -> None:
     unchanged("a missing file", r.apply("--yes", file=r.site.path("missing.db")), 1, "No such file")
     unchanged("no confirmation", r.apply(), 1, "add --yes")
     unchanged("a dry run", r.apply("--dry-run"), 0, "stops m1, m2, m3")
-    unchanged("an unreachable host", r.apply("--yes", fail=host(3)), 1, "--gone m3", "No host was changed")
+    unreachable = r.apply("--yes", fail=host(3))
+    unchanged("a host that ssh cannot reach", unreachable, 1, "without m3", "No host was changed")
+    check("is not taken for lost while its member answers", "--gone" not in unreachable[1], unreachable)
     unchanged("no host is left", r.apply("--yes", "--gone=m1,m2,m3"), 1, "all members")
     r.site.describe([1, 2])
     unchanged("a running member that is not listed", r.apply("--yes"), 1, "m3", "does not list it")
@@ -90,7 +92,7 @@ def restores(check: cluster.Checks, r: Restores) -> None:
     says(check, "a plain run does not start the old cluster", r.site.apply("--ssh"), 1, "a restore was interrupted", "--overwrite")
     says(check, "a host that cannot restore", r.apply("--yes", fail=f"{host(3)}.*--check-restore"), 1, "No host was changed")
     check.equal("stops no member", r.steps(), [])
-    says(check, "a failed stop", r.apply("--yes", fail=f"{host(3)}.*--stop"), 1, "no data was moved", "--gone")
+    says(check, "a failed stop", r.apply("--yes", fail=f"{host(3)}.*--stop"), 1, "no data was moved")
     check.equal("starts the others again", r.steps(), STOP + START[:2])
     says(check, "a gone host", r.apply("--yes", "--gone=m2", f"--bump-revision={9 * MARGIN}"), 0, "m2 is declared gone, but answers")
     check("is not contacted", not any(host(2) in call for call in r.calls), r.calls)
@@ -107,6 +109,7 @@ def restores(check: cluster.Checks, r: Restores) -> None:
         r.site.kill(*numbers)
         r.apply("--yes", fail="--restore")
         check.equal(name, r.bumps(), {bump})
+    says(check, "a silent host may be lost", r.apply("--yes", fail=host(3)), 1, "--gone m3")
 
 
 def test(run: cluster.Run) -> None:

@@ -289,10 +289,24 @@ class Scenario:
         before = self.processes([*THREE, ARCHIVER])
         self.site.do("synod apply prod --ssh")
         self.check.equal("a second run restarts nothing", self.processes([*THREE, ARCHIVER]), before)
+        self.one_connection(self.site.hosts["10.0.0.1"])
         self.bad_setting()
         self.changed_host_key(self.site.hosts["10.0.0.2"])
         self.sudo_password()
         self.check_no_copies("settings")
+
+    def one_connection(self, host):
+        def logins_of(script):
+            before = int(host.do("journalctl --sync; journalctl -u sshd | grep -c Accepted"))
+            self.site.do(script)
+            return int(host.do("journalctl --sync; journalctl -u sshd | grep -c Accepted")) - before
+        self.check.equal("a run logs in once to a host", logins_of("synod apply prod --ssh"), 1)
+        config = self.site.keys / "config"
+        usual = config.read_text()
+        config.write_text(f"{usual}ControlPath /run/ssh-%h\n")
+        self.site.do(f"ssh -fNM {host.address} >/dev/null 2>&1")
+        self.check.equal("or uses the operator's connection", logins_of(f"synod apply prod --ssh; ssh -O exit {host.address}"), 0)
+        config.write_text(usual)
 
     def bad_setting(self):
         """Only a start on the host shows that the path is wrong."""

@@ -114,7 +114,8 @@ struct apply {
     struct arena arena;
     struct lines difference; /* the changes, as first planned */
     struct lines made;
-    struct lines installed; /* the folders that --ssh has installed */
+    struct lines installed;     /* the folders that --ssh has installed */
+    struct ssh_host *ssh_hosts; /* ssh.c */
     enum password_state passwords[DESCRIPTION_USERS_MAX + 1]; /* by passwords_user's index */
     uint64_t passwords_spent_ms;
     bool archiver_enabled; /* this run has given it its login or its role */

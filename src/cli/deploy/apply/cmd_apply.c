@@ -1,6 +1,7 @@
 /* synod apply: its flags, and the hosts that they name (apply.h). */
 #include "cli/deploy/apply/restore.h"
 #include "cli/deploy/apply/rollout.h"
+#include "cli/deploy/apply/ssh.h"
 #include "cli/deploy/init.h"
 
 #include <stdlib.h>
@@ -233,6 +234,7 @@ static enum exit_code run(struct options *options)
         report_why(apply, "");
     else
         code = change(apply, options, gone);
+    ssh_close(apply);
     if (code == EXIT_CODE_OK && apply->why.size == 0 && (apply->shown || apply->json))
         report_end(apply, apply->dry_run ? "dry run" : "done");
     if (apply->session.synod != NULL)

@@ -1,23 +1,14 @@
-/*
- * Runs commands on a host with the operator's ssh (remote.h).
- *
- * No local shell is involved, and "--" precedes every host and path. The host's login shell gets a
- * constant script, and words that need no quoting in any shell.
- */
+/* Runs the install script on a host (remote.h). The host's login shell gets a constant script, and
+ * words that need no quoting in any shell. */
 #include "cli/deploy/apply/remote.h"
 
-#include <ctype.h>
-#include <errno.h>
-#include <openssl/rand.h>
-#include <signal.h>
-#include <spawn.h>
-#include <stdarg.h>
-#include <sys/wait.h>
-#include <unistd.h>
+#include "cli/deploy/apply/ssh.h"
 
-#define SSH_FAILED 255
+#include <ctype.h>
+#include <openssl/rand.h>
+#include <stdarg.h>
+
 #define SCRIPT_POSTPONED 3
-#define SSH_OPTIONS "-o", "ConnectTimeout=15", "-o", "ServerAliveInterval=15"
 #define COPIES ".synod-apply" /* in the home directory */
 #define AS_ROOT "[ \"$(id -u)\" = 0 ] && sudo= || sudo=sudo; "
 
@@ -39,47 +30,13 @@ void remote_say(const struct apply *apply, const char *format, ...)
     fflush(stdout);
 }
 
-/* Returns the exit status, or -1 with the cause in `why`. */
-static int run(struct apply *apply, const char *const *command)
-{
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attributes;
-    sigset_t defaults;
-    pid_t child;
-    int status = 0;
-    sigemptyset(&defaults);
-    sigaddset(&defaults, SIGPIPE);
-    posix_spawnattr_init(&attributes);
-    posix_spawnattr_setsigdefault(&attributes, &defaults);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF);
-    posix_spawn_file_actions_init(&files);
-    if (apply->json)
-        posix_spawn_file_actions_adddup2(&files, STDERR_FILENO, STDOUT_FILENO);
-    if (!isatty(STDIN_FILENO)) /* ssh would consume the rest of a piped script */
-        posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", 0, 0);
-    fflush(stdout);
-    int error = posix_spawnp(&child, command[0], &files, &attributes,
-                             (char *const *)(uintptr_t)command, environ);
-    posix_spawn_file_actions_destroy(&files);
-    posix_spawnattr_destroy(&attributes);
-    if (error != 0) {
-        text_print(&apply->why,
-                   "cannot run %s: %s. Install OpenSSH's client, or copy the folders by hand.\n",
-                   command[0], strerror(error));
-        return -1;
-    }
-    while (waitpid(child, &status, 0) < 0 && errno == EINTR)
-        continue;
-    return WIFEXITED(status) ? WEXITSTATUS(status) : SSH_FAILED;
-}
-
 /* `words` become the script's arguments. sudo needs the terminal to ask for a password. */
 static int ssh(struct apply *apply, const char *host, bool terminal, const char *script,
                const char *words)
 {
     const char *line = arena_print(&apply->arena, "sh -c '%s' sh %s", script, words);
-    const char *mode = terminal && isatty(STDIN_FILENO) ? "-t" : "-T";
-    return run(apply, (const char *const[]){"ssh", mode, SSH_OPTIONS, "--", host, line, NULL});
+    int status = ssh_connect(apply, host);
+    return status != 0 ? status : ssh_run(apply, host, terminal, line);
 }
 
 static const char *plain(const char *word)
@@ -89,21 +46,14 @@ static const char *plain(const char *word)
     return word;
 }
 
-/* scp would take "a:b" for a host and a path. */
-static int scp(struct apply *apply, const char *path, const char *host, const char *target)
-{
-    const char *source = arena_print(&apply->arena, "%s%s", path[0] == '/' ? "" : "./", path);
-    const char *to =
-        arena_print(&apply->arena, strchr(host, ':') != NULL ? "[%s]:%s" : "%s:%s", host, target);
-    return run(apply,
-               (const char *const[]){"scp", "-q", "-r", SSH_OPTIONS, "--", source, to, NULL});
-}
-
 /* `what` completes "cannot ... on HOST". */
 static enum remote_result first_result(struct apply *apply, int status, const char *host,
                                        const char *what)
 {
-    if (status == SSH_FAILED)
+    const char *reason = ssh_reason(apply, host);
+    if (status == SSH_FAILED && reason[0] != '\0')
+        text_print(&apply->why, "ssh cannot log in to %s: %s", host, reason);
+    else if (status == SSH_FAILED)
         text_print(&apply->why, "ssh cannot log in to %s.", host);
     else if (status != 0)
         text_print(&apply->why, "cannot %s on %s.", what, host);
@@ -134,12 +84,12 @@ enum remote_result remote_install(struct apply *apply, const char *folder, const
         "create ~/" COPIES);
     if (result != REMOTE_DONE)
         return result;
-    if (scp(apply, arena_print(arena, "%s/%s", apply->directory, folder), host,
-            arena_print(arena, "%s/folder", copy)) != 0 ||
-        (file != NULL && scp(apply, file, host, file_copy) != 0)) {
+    if (ssh_copy(apply, arena_print(arena, "%s/%s", apply->directory, folder), host,
+                 arena_print(arena, "%s/folder", copy)) != 0 ||
+        (file != NULL && ssh_copy(apply, file, host, file_copy) != 0)) {
         text_print(&apply->why,
                    "cannot copy the files to ~/" COPIES " on %s, so nothing was changed there. "
-                   "Check its free space, and that no other `synod apply` is running.",
+                   "See scp's message above.",
                    host);
         (void)ssh(apply, host, false, REMOVE ":", copy);
         return REMOTE_FAILED;

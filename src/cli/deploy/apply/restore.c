@@ -12,6 +12,7 @@
 #include "cli/backup/backup.h"
 #include "cli/deploy/apply/remote.h"
 #include "cli/deploy/apply/rollout.h"
+#include "cli/deploy/apply/ssh.h"
 #include "cli/deploy/init.h"
 #include "net/http/client.h"
 
@@ -198,10 +199,12 @@ static bool check_hosts(struct restore *r)
 {
     struct apply *apply = r->apply;
     member_set failed = 0;
+    member_set silent = 0;
     for (size_t i = 0; i < apply->description.members_count; i++) {
-        if (has(present(r), i) &&
-            remote_check(apply, apply->description.members[i].host) != REMOTE_DONE) {
+        const char *host = apply->description.members[i].host;
+        if (has(present(r), i) && remote_check(apply, host) != REMOTE_DONE) {
             failed |= (member_set)1 << i;
+            silent |= (member_set)(!has(r->running, i) && !ssh_host_answered(apply, host)) << i;
             text_add(&apply->why, "\n");
         }
     }
@@ -209,9 +212,9 @@ static bool check_hosts(struct restore *r)
         return true;
     text_print(&apply->why, "A restore must stop every member, so it cannot go on without %s.",
                names(r, failed, ", "));
-    if (failed != present(r))
+    if (silent != 0 && silent != present(r))
         text_print(&apply->why, " If a host is lost for good, declare it: --gone %s",
-                   names(r, failed | r->request->gone, ","));
+                   names(r, silent | r->request->gone, ","));
     return false;
 }
 
@@ -312,8 +315,8 @@ static bool stop_all(const struct restore *r)
         on_hosts(r, present(r), "Stopping", (const char *const[]){"--stop", NULL}, NULL);
     if (stopped == present(r))
         return true;
-    text_add(why, "\nA restore must stop every member, so no data was moved. Repair that host, or "
-                  "declare it with --gone.\n");
+    text_add(why, "\nA restore must stop every member, so no data was moved. Repair that host, and "
+                  "run this command again.\n");
     stopped &= r->running;
     member_set started = start(r, stopped);
     if (started != stopped)

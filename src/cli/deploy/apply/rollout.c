@@ -9,6 +9,7 @@
 #include "cli/deploy/apply/rollout.h"
 
 #include "cli/deploy/apply/remote.h"
+#include "cli/deploy/apply/ssh.h"
 #include "cli/deploy/init.h"
 
 #include <unistd.h>
@@ -220,14 +221,25 @@ static bool install_archiver(struct rollout *rollout)
     return true;
 }
 
+static bool any_host_silent(struct apply *apply)
+{
+    bool found = false;
+    for (size_t i = 0; i < apply->description.members_count; i++)
+        found |= apply->view.hosts[i].state == HOST_SILENT &&
+                 !ssh_host_answered(apply, apply->description.members[i].host);
+    return found;
+}
+
 static enum exit_code fail_incomplete(const struct rollout *rollout)
 {
     struct text *why = &rollout->apply->why;
     if (rollout->unreachable[0] != '\0')
-        text_print(why,
-                   "not installed, because ssh could not log in: %s.\nIf a member's host is lost, "
-                   "delete it from " DESCRIPTION_FILE ", and add --prune.\n",
-                   rollout->unreachable);
+        text_print(why, "not installed, because ssh could not log in: %s.\n%s",
+                   rollout->unreachable,
+                   any_host_silent(rollout->apply)
+                       ? "If a member's host is lost, delete it from " DESCRIPTION_FILE
+                         ", and add --prune.\n"
+                       : "");
     if (rollout->postponed[0] != '\0')
         text_print(why,
                    "not restarted, because the quorum needs them:%s.\n`synod status` shows what to "
