@@ -82,7 +82,7 @@ def refusals(check: cluster.Checks, r: Restores) -> None:
 
 def restores(check: cluster.Checks, r: Restores) -> None:
     """The file has revision 2, and the cluster 4."""
-    says(check, "a restore", r.apply("--yes"), 0)
+    says(check, "a restore that has changed no data fails", r.apply("--yes"), 1, "m1 has revision 4 instead of")
     check.equal("stops all, restores all, and starts all", r.steps(), STOP + RESTORE + START)
     check("it is recorded first", all(call.startswith("1 ") for call in r.scripts()), r.scripts())
     check.equal("it exceeds the members' revision", (r.recorded(), r.bumps()), ([MARGIN + 4], {MARGIN + 2}))
@@ -94,7 +94,7 @@ def restores(check: cluster.Checks, r: Restores) -> None:
     check.equal("stops no member", r.steps(), [])
     says(check, "a failed stop", r.apply("--yes", fail=f"{host(3)}.*--stop"), 1, "no data was moved")
     check.equal("starts the others again", r.steps(), STOP + START[:2])
-    says(check, "a gone host", r.apply("--yes", "--gone=m2", f"--bump-revision={9 * MARGIN}"), 0, "m2 is declared gone, but answers")
+    says(check, "a gone host", r.apply("--yes", "--gone=m2", f"--bump-revision={9 * MARGIN}"), 1, "m2 is declared gone, but answers")
     check("is not contacted", not any(host(2) in call for call in r.calls), r.calls)
     check.equal("and is left out", [call.endswith("--without m2") for call in r.scripts() if "--restore" in call], [True, True])
     check.equal("a higher flag counts", r.bumps(), {9 * MARGIN})

@@ -97,6 +97,31 @@ def stale(operator: Operator, check: cluster.Checks) -> None:
     site.write("bootstrapped", record)
 
 
+def reminders(operator: Operator, check: cluster.Checks) -> None:
+    site = operator.site
+    description, password = site.read("cluster.yaml"), site.read("secrets/archiver.password")
+    site.write("secrets/archiver.password", "outdated\n")
+    done = operator.apply()
+    check("a password that fails is not installed",
+          done.returncode == 1 and 9 not in operator.visited() and "--set-passwords" in done.stderr, done)
+    site.write("secrets/archiver.password", password)
+    site.write("cluster.yaml", description.replace(ARCHIVER, apply_test.host(8)).replace("[app/]", '[app/, app/*, "a/, b/"]'))
+    done = operator.apply()
+    check("the former archiver is named", done.returncode == 0 and f"synod-archive` on {ARCHIVER}." in done.stdout, done)
+    check.equal("doubtful prefixes get a warning", re.findall(r'check the prefix "(.*?)"', done.stderr), ["app/*", "a/, b/"])
+    site.write("cluster.yaml", re.sub("  m2: .*\n", "", description))
+    done = operator.apply("--json")
+    check("a member that is no longer described is named", "No longer described: m2" in json.loads(done.stdout)["next"][0], done)
+    site.write("cluster.yaml", f"client-certificates: true\n{description}")
+    fails = operator.mark(2, "fails")
+    told = [operator.apply()]
+    fails.unlink()
+    told += [operator.apply(), operator.apply()]
+    check.equal("users' new certificates are named until a run has succeeded",
+                [(done.returncode, "Users have new certificates" in done.stdout) for done in told], [(1, True), (0, True), (0, False)])
+    site.write("cluster.yaml", description)
+
+
 def later_runs(operator: Operator, check: cluster.Checks) -> None:
     site = operator.site
     site.client("member", "rank", "m3", "0")
@@ -133,6 +158,7 @@ def later_runs(operator: Operator, check: cluster.Checks) -> None:
     site.start(2, more={"ETCD_ELECTION_TIMEOUT": "3000", "ETCD_BCRYPT_COST": "4"})
     apply_test.says(check, "it returns", site.apply(), 0)
     stale(operator, check)
+    reminders(operator, check)
     site.client("member", "remove", "m3")
     operator.apply()
     check.equal("a host that was removed is not started", sorted(operator.visited()), [1, 2, 9])

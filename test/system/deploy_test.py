@@ -292,6 +292,8 @@ class Scenario:
         self.one_connection(self.site.hosts["10.0.0.1"])
         self.bad_setting()
         self.changed_host_key(self.site.hosts["10.0.0.2"])
+        self.wrong_quota()
+        self.data_directory()
         self.sudo_password()
         self.check_no_copies("settings")
 
@@ -318,6 +320,23 @@ class Scenario:
         self.check.equal("it restarted one member", sum(a != b for a, b in zip(before, self.processes())), 1)
         self.check.equal("no host keeps it", self.on_hosts("grep -c typo /etc/default/synod || :"), ["0"] * 3)
         self.site.do("sed -i /typo/d prod/cluster.yaml; synod apply prod --ssh")
+
+    def wrong_quota(self):
+        self.site.do("sed -i '/^settings:/a\\  quota-backend-bytes: 1024' prod/cluster.yaml")
+        done = self.site.attempt("synod apply prod --ssh")
+        self.check("a member that refuses writes stops the rollout", done.returncode == 1 and "no longer does" in done.stdout, done.stdout)
+        self.check.equal("after one host", sorted(self.on_hosts("grep -c QUOTA /etc/default/synod || :")), ["0", "0", "1"])
+        self.site.do("sed -i /quota/d prod/cluster.yaml; synod apply prod --ssh; . prod/root.env; synod alarm disarm; synod put probe 1")
+
+    def data_directory(self):
+        self.site.do("sed -i '/^settings:/a\\  data-dir: /srv/synod' prod/cluster.yaml")
+        for _ in THREE:
+            done = self.site.attempt("synod apply prod --ssh")
+            self.check("a member does not leave its data behind", done.returncode == 1 and "To move it" in done.stdout, done.stdout)
+            host = self.site.hosts[re.findall(r"has failed on ([\d.]+);", done.stdout)[0]]
+            host.do("systemctl stop synod; mv /var/lib/synod /srv")
+        self.site.do("synod apply prod --ssh")
+        self.check.equal("all members run in data-dir", self.running_setting("ETCD_DATA_DIR"), ["/srv/synod"] * 3)
 
     def changed_host_key(self, host):
         known, began = (self.site.keys / "known_hosts").read_text(), time.monotonic()

@@ -300,6 +300,25 @@ def restart_loop(s: Site) -> None:
     s.expect("planned restarts of another member only delay an install", m2.install(), 0, True)
 
 
+def data_directory(s: Site) -> None:
+    m1, moved = s.hosts[0], "/var/lib/a volume/synod"
+    described = f"log-level: info\n  data-dir: {moved}"
+    s.edit("log-level: info", described)
+    s.expect("a member does not leave its data behind", m1.install(), 1, False, f"of /var/lib/synod to {moved}")
+    m1.do("sh", "-ec", 'systemctl stop synod; mkdir -p "${0%/*}"; mv /var/lib/synod "$0"; mkdir /var/lib/synod', moved)
+    s.expect("the advice works", m1.install(), 0, True)
+    m1.wait_active()
+    dropin = m1.root / "etc/systemd/system/synod.service.d/synod-init.conf"
+    s.check("the unit gets access", f'ReadWritePaths="{moved}"' in dropin.read_text())
+    s.synod("init", "elsewhere", "m1=127.0.0.11")
+    s.expect("the guards look there", m1.install("--check-restore", folder="elsewhere/m1"), 1, False, "another token")
+    s.edit(described, "log-level: info")
+    m1.do("sh", "-ec", 'systemctl stop synod; mv -T "$0" /var/lib/synod', moved)
+    s.expect("it moves back", m1.install(), 0, True)
+    s.check("and loses the access", not dropin.exists())
+    m1.wait_active()
+
+
 def moves(s: Site) -> None:
     m3 = s.hosts[2]
     s.expect("another cluster's m1 is refused", s.hosts[0].install(folder="other/m1"), 1, False, "--keep-data")
@@ -404,7 +423,7 @@ def test(run: Any) -> None:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     os.umask(0o022)
     site = Site(run)
-    for part in first_install, changes, kills, quorum, restart_loop, moves, archiver, restore:
+    for part in first_install, changes, kills, quorum, restart_loop, data_directory, moves, archiver, restore:
         part(site)
     site.check.finish()
 

@@ -192,8 +192,9 @@ static enum exit_code update(struct init *init, const struct options *options, i
     return good && (options == NULL || init_report(init)) ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 
-/* `options` is NULL for init_update. */
-static enum exit_code run_in(const char *directory, const struct options *options)
+/* init_update has `reminders` instead of `options`. */
+static enum exit_code run_in(const char *directory, const struct options *options,
+                             struct text *reminders)
 {
     char error[2 * PATH_MAX];
     int lock = -1;
@@ -208,6 +209,8 @@ static enum exit_code run_in(const char *directory, const struct options *option
     enum exit_code code = update(&init, options, &lock);
     if (code != EXIT_CODE_OK)
         print_safely(stderr, "synod init: %s\n", error);
+    else if (reminders != NULL)
+        init_remind(&init, reminders);
     if (lock >= 0)
         close(lock);
     ca_close(&init.client_ca);
@@ -217,9 +220,9 @@ static enum exit_code run_in(const char *directory, const struct options *option
     return code;
 }
 
-enum exit_code init_update(const char *directory)
+enum exit_code init_update(const char *directory, struct text *reminders)
 {
-    return run_in(directory[0] != '\0' ? directory : ".", NULL);
+    return run_in(directory[0] != '\0' ? directory : ".", NULL, reminders);
 }
 
 static enum exit_code run(struct options *options)
@@ -229,7 +232,7 @@ static enum exit_code run(struct options *options)
         (strchr(directory, '=') != NULL && strchr(directory, '/') == NULL))
         return usage_error(options, "the first argument must be the cluster's directory, as in: "
                                     "synod init prod m1=10.0.0.1");
-    return run_in(directory, options);
+    return run_in(directory, options, NULL);
 }
 
 const struct subcommand cmd_init = {&spec, .run = run};

@@ -99,6 +99,8 @@ void description_release(struct description *description);
 /* 32 hexadecimal digits: a hash of the token and the settings that all members share. The members,
  * users and archive do not count. "" without a token. */
 const char *description_stamp(const struct description *description, struct arena *arena);
+/* Warns of valid entries that are probably mistakes. `command` is "init" or "apply". */
+void description_warn(const struct description *description, const char *command);
 /* Writes "PATH:LINE: " and the problem to `error`, and returns false. */
 bool description_fail(const struct description *description, size_t line, struct text *error,
                       const char *format, ...) PRINTF_LIKE(4);

@@ -217,7 +217,8 @@ static bool write_user(struct init *init, const char *user)
     if (!secrets_password(init, user, &password) ||
         (certified && !certificate_for_user(init, stem, user)))
         return false;
-    init->users_certified |= init->written != written;
+    if (init->written != written && !init_write(init, UNREPORTED_USERS, "", 0600))
+        return false;
     stem = within(init, init->absolute, stem);
     const char *text = init_format(
         init,

@@ -40,7 +40,6 @@ struct init {
     const char *facts[RECORDED_COUNT]; /* what the description must record; NULL: nothing */
     const char *watched;               /* a folder to mark as unreported before it changes */
     unsigned written;                  /* files that this run has changed */
-    bool users_certified;              /* this run has issued a certificate to a user */
     uint64_t valid_from_s; /* all certificates of the watched folder are valid between these */
     uint64_t valid_until_s;
     struct text error;
@@ -50,8 +49,9 @@ struct init {
 #define init_format(init, ...) arena_print(&(init)->arena, __VA_ARGS__)
 
 /* cmd_init.c: what `synod init DIRECTORY` does, but it prints only warnings and errors, and leaves
- * the UNREPORTED marks. It locks the directory while it runs. */
-enum exit_code init_update(const char *directory);
+ * the UNREPORTED marks. It locks the directory while it runs. `reminders` gets a line for each
+ * thing that only the operator can do. */
+enum exit_code init_update(const char *directory, struct text *reminders);
 
 /* files.c */
 /* A double-quoted word that sh and systemd's EnvironmentFile read alike; bare if that is safe. */
@@ -66,6 +66,8 @@ bool init_write(struct init *init, const char *name, const char *text, mode_t mo
 bool init_folder(struct init *init, const char *name);
 /* A folder has this file from before its first change until the operator was told. */
 #define UNREPORTED ".unreported"
+/* The same for the users' certificates. */
+#define UNREPORTED_USERS SECRETS "/.unreported-users"
 
 /* edit.c: these change the description in memory, and keep its comments. They free its strings. */
 /* A new description with one member. */
@@ -108,6 +110,8 @@ bool folders_write(struct init *init);
 
 /* report.c */
 void init_warn(struct init *init);
+/* The part of the report that `synod apply --ssh` does not do by itself. */
+void init_remind(struct init *init, struct text *lines);
 /* Prints what the operator must do next. */
 bool init_report(struct init *init);
 

@@ -29,7 +29,6 @@ PATH=$PATH:/usr/sbin:/sbin
 here=$(CDPATH='' cd -- "$(dirname -- "$0")" && pwd)
 wanted=$here/$unit.default
 settings=/etc/default/$unit
-data=/var/lib/synod
 dropin=/etc/systemd/system/$unit.service.d/synod-init.conf
 pending=/etc/synod/.restart-$unit # exists until a needed restart has succeeded; holds the old settings, if any can return
 swapping=/etc/synod/.restore      # exists while a restore replaces the data
@@ -98,9 +97,30 @@ check_host() {
         fail "this folder is for the host with the address $address. If that is this host behind NAT, set listen-client-urls," \
             "listen-peer-urls and listen-metrics-urls to URLs with the host 0.0.0.0, under settings in cluster.yaml"
     fi
-    program=$(! has_systemd || property ExecStart | sed -n 's|^{ path=\(/[^;]*/synod\) ;.*|\1|p')
-    [ -n "$program" ] || program=$(command -v synod) || program=synod
 }
+
+# systemd looks for a bare name in a fixed list of directories. The PATH of sudo can be another.
+find_program() {
+    program=$(! has_systemd || property ExecStart | sed -nE 's|^\{ path=((/[^;]*/)?synod) ;.*|\1|p')
+    search=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+    [ -n "$program" ] || search=$PATH:$search
+    program=$(PATH=$search && command -v "${program:-synod}") && [ -x "$program" ] || program=''
+    [ -n "$program" ] || ! has_systemd || fail "the program of $unit.service is missing; install Synod's package first"
+    program=${program:-synod}
+}
+
+# data_directory SETTINGS: a flag in the unit overrides the file, which overrides the unit's variables.
+data_directory() {
+    found=$(! has_systemd || property ExecStart | sed -nE 's/.* --?data-dir[= ]([^ ;]+).*/\1/p')
+    [ -n "$found" ] || found=$(setting SYNOD_DATA_DIR "$1")
+    [ -n "$found" ] || found=$(setting ETCD_DATA_DIR "$1")
+    [ -n "$found" ] || ! has_systemd ||
+        found=$(property Environment | sed -nE 's/.*"ETCD_DATA_DIR=([^"]*)".*/\1/p; t; s/.*ETCD_DATA_DIR=([^ ]*).*/\1/p')
+    found=${found:-/var/lib/synod}
+    printf '/%s' "${found#/}"
+}
+has_data() { [ -e "$1/identity" ] || [ -e "$1/member" ]; }
+data_moves() { [ "$(readlink -m "$old_data")" != "$(readlink -m "$data")" ]; }
 
 check_folder() {
     for file in $files "$unit.default"; do
@@ -149,7 +169,12 @@ check_not_stale() {
 
 check_member() {
     [ ! -e "$swapping" ] || fail "a restore was interrupted, so $data is incomplete and nothing was changed. Repeat the restore"
-    is_active || [ -e "$data/identity" ] || [ -e "$data/member" ] || return 0
+    if data_moves && has_data "$old_data"; then
+        fail "this member has its data in $old_data, and the new settings name $data, so nothing was changed. To keep it" \
+            "there, set data-dir under settings in cluster.yaml. To move it, run 'systemctl stop synod', move the contents" \
+            "of $old_data to $data, and install again"
+    fi
+    is_active || has_data "$data" || return 0
     by_hand="copy the folder $name to this host, and run its install script with"
     if [ "$(identity "$settings")" != "$(identity "$wanted")" ]; then
         [ -n "$keep_data" ] ||
@@ -169,8 +194,9 @@ check_member() {
         say "warning: $settings has no peer URL to compare. 'synod member list' must show $url for this member"
     elif [ -z "$new_peer_url" ] && ! is_listed "$url" "$old_url" && [ "$url" != "$old_url" ]; then
         fail "this member has the peer URL $old_url, and $url could cut it off, so nothing was changed. If that is a mistake," \
-            "correct cluster.yaml. Otherwise, if it has joined a cluster, first run 'synod member update" \
-            "$(setting ETCD_NAME "$settings" | grep . || echo "$name") --peer-urls $url'. Then $by_hand --new-peer-url"
+            "correct cluster.yaml. Otherwise, if it has joined a cluster, run 'systemctl stop synod' here, and then" \
+            "'synod member update $(setting ETCD_NAME "$settings" | grep . || echo "$name") --peer-urls $url' through the" \
+            "other members. If the quorum needs this member, update it before you stop it. Then $by_hand --new-peer-url"
     fi
 }
 
@@ -189,12 +215,16 @@ check_archiver() {
                 "secrets/archive.key, and delete archive-key-sha256 from cluster.yaml"
     fi
     case $archive in s3://*) return 0 ;; esac
-    if [ ! -e "$archive" ] || [ -z "$(find "$archive/" -mindepth 1 -maxdepth 1 ! -name lost+found)" ]; then
-        (umask 022 && mkdir -p "$archive")
-        [ "$(stat -L -c %U "$archive")" = synod ] || { chown synod:synod "$archive" && chmod 700 "$archive"; }
+    claim_directory "$archive"
+}
+
+# Creates the directory, or gives an empty one to the service.
+claim_directory() {
+    if [ ! -e "$1" ] || [ -z "$(find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found)" ]; then
+        (umask 022 && mkdir -p "$1")
+        [ "$(stat -L -c %U "$1")" = synod ] || { chown synod:synod "$1" && chmod 700 "$1"; }
     fi
-    as_synod test -w "$archive" ||
-        fail "the user synod cannot write to $archive; give it access, or choose an empty directory in cluster.yaml"
+    as_synod test -w "$1" || fail "the user synod cannot write to $1; give it access, or choose an empty directory in cluster.yaml"
 }
 
 # --- Files ---
@@ -226,7 +256,8 @@ write_draft() {
 
 # The package's settings, or another member's, must never be started in place of this member's.
 can_return() {
-    [ -s "$settings" ] && { is_running || { grep -qxF "$own" "$settings" && [ "$(identity "$settings")" = "$(identity "$draft")" ]; }; }
+    ! data_moves && [ -s "$settings" ] &&
+        { is_running || { grep -qxF "$own" "$settings" && [ "$(identity "$settings")" = "$(identity "$draft")" ]; }; }
 }
 
 # A member that waits to join finds its cluster through the list of members.
@@ -246,14 +277,18 @@ install_settings() {
     put "$draft" "$settings" 0 600
 }
 
-# The unit can write only to its own directory, and must not start without the archive's volume.
+# A unit can write only to its own directory, and must not start without the volume of another.
+grant_directory() {
+    printf '[Unit]\nRequiresMountsFor="%s"\n\n[Service]\nReadWritePaths="%s"\n' "$1" "$1" >"$draft"
+    install -d -m 755 "${dropin%/*}"
+    [ "$unit" = synod ] || cmp -s "$draft" "$dropin" || need_restart # a member's settings change too
+    put "$draft" "$dropin" 0 644
+}
+
 install_dropin() {
     case $archive in
     /*)
-        printf '[Unit]\nRequiresMountsFor="%s"\n\n[Service]\nReadWritePaths="%s"\n' "$archive" "$archive" >"$draft"
-        install -d -m 755 "${dropin%/*}"
-        cmp -s "$draft" "$dropin" || need_restart
-        put "$draft" "$dropin" 0 644
+        grant_directory "$archive"
         ;;
     *)
         rm -f "$dropin"
@@ -325,7 +360,7 @@ check_may_stop() {
         case $seconds,$why in 10,*"keeps restarting"*) seconds=100 && say "waiting up to $seconds s, because $why" ;; esac
         [ "$(date +%s)" -lt $((began + seconds)) ] || postponed=3
         [ -z "$postponed" ] ||
-            fail "$unit needs a restart, because $reason, but $why. Only the certificates were installed. Repair what" \
+            fail "$unit needs a restart, because $reason, but $why. $installed. Repair what" \
                 "'synod status' shows, and install again, as 'synod apply DIR --ssh' does. To accept an outage, add --force"
         sleep 1
     done
@@ -379,14 +414,24 @@ restart_member() {
     fi
 }
 
+# The hosts and load balancers that the certificates for these settings name.
+names() { { setting ETCD_INITIAL_ADVERTISE_PEER_URLS "$1" | sed -E 's|^[a-z]*://||; s|:[0-9]*$||' && aliases "$1"; } | grep .; }
+drops_a_name() { names "$settings" | grep -qvxF "$(names "$draft")"; }
+
 install_member() {
-    install_files
+    described=$(setting ETCD_DATA_DIR "$wanted")
+    [ "$described" != "$data" ] || claim_directory "$data"
+    # The others may need renewed certificates before this member can stop. Those for another address wait for the restart.
+    installed='Only the certificates were installed'
+    if is_running && drops_a_name; then installed='Nothing was changed'; else install_files; fi
     reason='' new_settings=''
     if runs_other_program; then reason="its program changed"; fi
     if settings_need_restart; then new_settings=yes; fi
     if [ -e "$pending" ] || [ -n "$new_settings" ]; then reason="its settings changed"; fi
     if [ -n "$reason" ] && [ -z "$force" ] && is_running; then check_may_stop; fi
+    install_files
     install_settings "$new_settings"
+    if [ "$described" = "$data" ]; then grant_directory "$data"; else rm -f "$dropin"; fi
     enable_unit
     if [ -z "$reason" ] && is_active; then
         say "$unit keeps running; new certificates need no restart"
@@ -395,6 +440,8 @@ install_member() {
     served='' patience=15
     if [ -n "$reason" ] || [ "$(property SubState)" != start ]; then restart_member; else watch_start 0; fi
     [ "$outcome" != exited ] || fail "$unit exits at its start. $halt"
+    [ "$outcome" != ready ] || ! runs_other_program || ! property ExecStart | grep -qE '^\{ path=([^;]*/)?synod ;' ||
+        fail "$unit runs $(readlink "/proc/$(main_pid)/exe") instead of $program. Do not go on to the next host; see: systemctl cat $unit"
     if [ "$outcome" = ready ]; then
         say "$unit is ready"
     elif [ -n "$known_stamps" ]; then
@@ -483,9 +530,9 @@ entries() {
 check_restore() {
     "$program" help snapshot | grep -q -e --root-password-hash-file ||
         fail "$program is too old to restore with this script; install the current package first"
-    [ ! -e "$data/identity" ] || [ -z "$(token "$settings")" ] || [ "$(token "$settings")" = "$(token "$wanted")" ] ||
+    [ ! -e "$old_data/identity" ] || [ -z "$(token "$settings")" ] || [ "$(token "$settings")" = "$(token "$wanted")" ] ||
         fail "this host has the data of a cluster with another token. If it is the right host, stop $unit, and move the" \
-            "contents of $data away"
+            "contents of $old_data away"
     [ ! -d "$data" ] || [ "$(df -k --output=avail "$data/" | tail -n 1)" -ge 65536 ] ||
         fail "$data has less than 64 MiB free. A restore keeps the old data, so free enough space for the new data"
 }
@@ -494,7 +541,7 @@ restore() {
     [ -n "$force" ] || ! is_running ||
         fail "$unit is running, so nothing was changed. First stop all members with 'install --stop', or let" \
             "'synod apply DIR --ssh --restore FILE' do the whole restore"
-    [ -d "$data" ] || install -d -m 700 "$data"
+    [ -d "$data" ] || (umask 022 && install -d -m 700 "$data")
     data=$(readlink -f "$data")
     # Files are only renamed, so they stay on the data's file system.
     if mountpoint -q "$data"; then beside=$data; else beside=${data%/*}; fi
@@ -579,11 +626,13 @@ if [ -n "$stop" ]; then
     exit 0
 fi
 check_folder
+find_program
+write_draft
+old_data=$(data_directory "$settings") data=$(data_directory "$draft")
 if [ -n "$check_only" ]; then
     check_restore
     exit 0
 fi
-write_draft
 if [ -n "$snapshot" ]; then
     restore
     exit 0

@@ -1,5 +1,6 @@
 /* Checks the names, hosts and archive locations of a description or a command line. */
 #include "cli/deploy/description.h"
+#include "terminal/terminal.h"
 
 #include <arpa/inet.h>
 #include <ctype.h>
@@ -110,4 +111,28 @@ void text_url(struct text *text, const char *scheme, const char *host, uint16_t 
 {
     bool ipv6 = strchr(host, ':') != NULL;
     text_print(text, "%s://%s%s%s:%u", scheme, ipv6 ? "[" : "", host, ipv6 ? "]" : "", port);
+}
+
+static const char *prefix_doubt(const char *prefix)
+{
+    if (strchr(prefix, '*') != NULL)
+        return "* is no wildcard; a prefix such as app/ covers all keys that begin with it";
+    if (strstr(prefix, ", ") != NULL || strstr(prefix, "/,") != NULL)
+        return "it is one prefix; write several as a list, such as [app/, web/]";
+    return NULL;
+}
+
+void description_warn(const struct description *description, const char *command)
+{
+    for (size_t i = 0; i < description->users_count; i++) {
+        const struct described_user *user = &description->users[i];
+        for (size_t k = 0; k < user->grants_count; k++) {
+            const char *doubt = prefix_doubt(user->grants[k].prefix);
+            if (doubt != NULL)
+                print_safely(stderr,
+                             "synod %s: warning: %s:%zu: check the prefix \"%s\" of %s: %s\n",
+                             command, description->path, user->line, user->grants[k].prefix,
+                             user->name, doubt);
+        }
+    }
 }

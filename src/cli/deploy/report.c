@@ -138,12 +138,41 @@ void init_warn(struct init *init)
                      "synod init: warning: a CA in %s expires within %d days, and its certificates "
                      "with it; replace the CA\n",
                      init_path(init, SECRETS), RENEW_DAYS);
-    if (init->description.archive.text == NULL &&
-        init_exists(init, ARCHIVER_NAME "/" ARCHIVER_SETTINGS))
-        print_safely(stderr,
-                     "synod init: warning: the description has no archive, so %s is no longer "
-                     "updated; stop synod-archive on its host, and delete that folder\n",
-                     init_path(init, ARCHIVER_NAME));
+}
+
+static const char *former_archiver(struct init *init)
+{
+    if (init->description.archive.text != NULL ||
+        !init_exists(init, ARCHIVER_NAME "/" ARCHIVER_SETTINGS))
+        return NULL;
+    return init_format(init,
+                       "description has no archive, so %s is no longer updated; stop synod-archive "
+                       "on its host, and delete that folder",
+                       init_path(init, ARCHIVER_NAME));
+}
+
+static const char *users_certified(struct init *init)
+{
+    if (!init_exists(init, UNREPORTED_USERS))
+        return "";
+    return init_format(init,
+                       "Users have new certificates in %s. Give them to their applications.\n",
+                       word_for(init, SECRETS));
+}
+
+void init_remind(struct init *init, struct text *lines)
+{
+    const char *members = former_members(init);
+    const char *archiver = former_archiver(init);
+    text_add(lines, users_certified(init));
+    if (members[0] != '\0')
+        text_print(lines,
+                   "No longer described: %s. Once --prune has removed such a member, run "
+                   "`systemctl disable --now synod` on its host, unless that now runs a described "
+                   "member. Then delete its folder here.\n",
+                   members);
+    if (archiver != NULL)
+        text_print(lines, "The %s.\n", archiver);
 }
 
 bool init_report(struct init *init)
@@ -151,6 +180,10 @@ bool init_report(struct init *init)
     const struct description *d = &init->description;
     bool bootstrapped = init_exists(init, "bootstrapped");
     const char *former = former_members(init);
+    const char *archiver = former_archiver(init);
+    description_warn(d, "init");
+    if (archiver != NULL)
+        print_safely(stderr, "synod init: warning: the %s\n", archiver);
     print_safely(stdout, "%s describes %zu member%s, %zu user%s besides root, and %s archive.\n",
                  d->path, d->members_count, d->members_count == 1 ? "" : "s", d->users_count,
                  d->users_count == 1 ? "" : "s", d->archive.text != NULL ? "an" : "no");
@@ -159,9 +192,7 @@ bool init_report(struct init *init)
                      "Any certificate from the CA %s logs in as the user in its common name, "
                      "without a password.\n",
                      ca_subject(init, init->client_ca.certificate));
-    if (init->users_certified)
-        printf("Users have new certificates in %s. Give them to their applications.\n",
-               word_for(init, SECRETS));
+    fputs(users_certified(init), stdout);
     print_next_step(init, !bootstrapped ? " --bootstrap" : former[0] != '\0' ? " --prune" : "");
     if (former[0] != '\0')
         printf("\nNo longer described: %s. After synod apply, run `systemctl disable --now synod` "
@@ -181,5 +212,6 @@ bool init_report(struct init *init)
         (void)unlink(init_path(init, mark_of(init, d->members[i].name)));
     (void)unlink(init_path(init, mark_of(init, ARCHIVER_NAME)));
     (void)unlink(init_path(init, mark_of(init, SECRETS)));
+    (void)unlink(init_path(init, UNREPORTED_USERS));
     return true;
 }

@@ -25,7 +25,7 @@ static const struct {
     {" name advertise-client-urls initial-advertise-peer-urls initial-cluster discovery-srv "
      "discovery-srv-name ",
      "follows from members, client-port and peer-port"},
-    {" data-dir initial-cluster-token initial-cluster-state root-password-hash-file cert-file "
+    {" initial-cluster-token initial-cluster-state root-password-hash-file cert-file "
      "key-file auto-tls peer-cert-file peer-key-file peer-client-cert-auth peer-trusted-ca-file "
      "peer-client-cert-file peer-client-key-file peer-auto-tls settings-stamp ",
      "is chosen by synod init"},
@@ -222,30 +222,40 @@ static bool check_together(const struct description *d, struct options *options,
     return good || description_fail(d, line_to_blame(d, problem), error, "%s", problem);
 }
 
-/* Can synod-archive.service write to this directory? */
-static bool check_archive(const struct description *d, struct text *error)
+/* Can a unit be given access to this directory? `usual` is the unit's own. */
+static bool check_directory(const struct description *d, const struct described_value *value,
+                            const char *name, const char *usual, struct text *error)
 {
     static const char *const hidden[] = {"/home", "/root", "/run/user", "/tmp",          "/var/tmp",
                                          "/dev",  "/proc", "/sys",      "/var/lib/synod"};
-    const char *path = d->archive.text;
-    if (path == NULL || path[0] != '/')
-        return true;
-    bool plain = path[1] != '\0' && strpbrk(path, "\"'\\%") == NULL && strstr(path, "//") == NULL;
+    const char *path = value->text;
+    bool plain = path[0] == '/' && path[1] != '\0' && strpbrk(path, "\"'\\%") == NULL &&
+                 strstr(path, "//") == NULL;
     for (const char *at = path; (at = strstr(at, "/.")) != NULL; at++)
         plain &= strspn(at + 1, ".") < strcspn(at + 1, "/");
     if (!plain)
-        return description_fail(d, d->archive.line, error,
-                                "archive must be a path such as /var/lib/synod-archive, without "
-                                "quotes, backslashes, %%, //, . or ..");
+        return description_fail(d, value->line, error,
+                                "%s must be a path such as %s, without quotes, backslashes, %%, "
+                                "//, . or ..",
+                                name, usual);
     for (size_t i = 0; i < COUNT_OF(hidden); i++) {
         size_t size = strlen(hidden[i]);
-        if (strncmp(path, hidden[i], size) == 0 && (path[size] == '/' || path[size] == '\0'))
-            return description_fail(d, d->archive.line, error,
-                                    "the archiver's systemd unit hides %s; choose another "
-                                    "directory, such as /var/lib/synod-archive",
-                                    hidden[i]);
+        if (strcmp(hidden[i], usual) != 0 && strncmp(path, hidden[i], size) == 0 &&
+            (path[size] == '/' || path[size] == '\0'))
+            return description_fail(
+                d, value->line, error,
+                "the %s's systemd unit hides %s; choose another directory, such as %s",
+                value == &d->archive ? "archiver" : "member", hidden[i], usual);
     }
     return true;
+}
+
+static bool check_directories(const struct description *d, struct text *error)
+{
+    const struct described_value *data = setting_of(d, "data-dir");
+    return (data == NULL || check_directory(d, data, "data-dir", "/var/lib/synod", error)) &&
+           (d->archive.text == NULL || d->archive.text[0] != '/' ||
+            check_directory(d, &d->archive, "archive", "/var/lib/synod-archive", error));
 }
 
 bool settings_check(const struct description *d, struct text *error)
@@ -258,7 +268,7 @@ bool settings_check(const struct description *d, struct text *error)
                                 "line, which is for the Helm chart");
     if (token->text != NULL && strlen(token->text) > TOKEN_SIZE_MAX)
         return description_fail(d, token->line, error, "token must have at most 512 characters");
-    bool good = check_archive(d, error);
+    bool good = check_directories(d, error);
     options_init(&options, &serve_spec);
     for (size_t i = 0; good && i < d->settings_count; i++)
         good = check_setting(d, &d->settings[i], &options, error);

@@ -115,6 +115,7 @@ struct apply {
     struct lines difference; /* the changes, as first planned */
     struct lines made;
     struct lines installed;     /* the folders that --ssh has installed */
+    struct lines next;          /* what the operator must do afterwards, also after a failure */
     struct ssh_host *ssh_hosts; /* ssh.c */
     enum password_state passwords[DESCRIPTION_USERS_MAX + 1]; /* by passwords_user's index */
     uint64_t passwords_spent_ms;
@@ -144,6 +145,8 @@ void report_difference(struct apply *apply);
 void report_made(struct apply *apply, const char *change);
 /* Prints "synod apply: ", `lead` and the lines of `why` on standard error. */
 void report_why(const struct apply *apply, const char *lead);
+/* Prints `apply->next`, which the JSON output has already. */
+void report_next(const struct apply *apply);
 /* Prints the end of a run. `result` is the JSON field of that name. */
 void report_end(const struct apply *apply, const char *result);
 

@@ -2,10 +2,13 @@
 #include "cli/deploy/apply/restore.h"
 #include "cli/deploy/apply/rollout.h"
 #include "cli/deploy/apply/ssh.h"
+#include "cli/deploy/apply/verify.h"
 #include "cli/deploy/init.h"
 
 #include <stdlib.h>
 #include <unistd.h>
+
+#define REMINDERS_SIZE (4 * PATH_MAX)
 
 static const struct option flags[] = {
     {"bootstrap", OPTION_BOOL, .group = "Changes",
@@ -150,6 +153,7 @@ static enum exit_code change(struct apply *apply, const struct options *options,
                                             options_number(options, "bump-revision"), gone,
                                             options_bool(options, "yes")};
     warn_of_new_secrets(apply);
+    description_warn(&apply->description, "apply");
     if (apply->hook && !hook_allows_restarts(apply))
         return EXIT_CODE_FAILED;
     if (!link_init(apply, false))
@@ -158,13 +162,17 @@ static enum exit_code change(struct apply *apply, const struct options *options,
         return rounds_run(apply);
     if (!options_given(options, "restore"))
         return rollout_unless_restoring(apply);
-    if (!restore_run(apply, &request))
+    int64_t revision = 0;
+    if (!restore_run(apply, &request, &revision))
         return rounds_fail(apply, false);
     if (apply->dry_run)
         return EXIT_CODE_OK;
+    enum exit_code code = verify_restore(apply, revision);
+    if (code != EXIT_CODE_OK)
+        return code;
     apply->set_passwords = true;
     apply->scope = gone != 0 && apply->prune ? SCOPE_ADD : apply->scope;
-    enum exit_code code = rollout_run(apply, ~(member_set)0);
+    code = rollout_run(apply, ~(member_set)0);
     if (code != EXIT_CODE_OK)
         print_safely(stderr,
                      "The restore itself is complete. Do not repeat it, or new writes are lost. "
@@ -205,8 +213,11 @@ static enum exit_code run(struct options *options)
     bool keep = options_bool(options, "keep-members");
     member_set gone = 0;
     enum exit_code code = check_flags(options);
-    if (code == EXIT_CODE_OK && options_bool(options, "ssh") && !options_bool(options, "dry-run"))
-        code = init_update(options->arguments[0]);
+    bool updates = options_bool(options, "ssh") && !options_bool(options, "dry-run");
+    char buffer[REMINDERS_SIZE];
+    struct text reminders = text_of(buffer, sizeof buffer);
+    if (code == EXIT_CODE_OK && updates)
+        code = init_update(options->arguments[0], &reminders);
     if (code != EXIT_CODE_OK)
         return code;
     struct apply *apply = allocated(calloc(1, sizeof *apply));
@@ -228,6 +239,8 @@ static enum exit_code run(struct options *options)
     snprintf(apply->record_path, sizeof apply->record_path, "%s/bootstrapped", apply->directory);
     arena_init(&apply->arena, cli_mem());
     arena_init(&apply->round, cli_mem());
+    for (struct bytes rest = bytes_text(buffer); rest.size > 0;)
+        lines_add(&apply->arena, &apply->next, arena_string(&apply->arena, bytes_cut(&rest, '\n')));
     if (!description_read(apply->directory, &apply->description, &apply->why) ||
         (apply->ssh && !settings_check(&apply->description, &apply->why)) ||
         !list_hosts(apply, options) || !find_gone(apply, options, &gone))
@@ -237,6 +250,9 @@ static enum exit_code run(struct options *options)
     ssh_close(apply);
     if (code == EXIT_CODE_OK && apply->why.size == 0 && (apply->shown || apply->json))
         report_end(apply, apply->dry_run ? "dry run" : "done");
+    report_next(apply);
+    if (updates && code == EXIT_CODE_OK)
+        (void)unlink(arena_print(&apply->arena, "%s/" UNREPORTED_USERS, apply->directory));
     if (apply->session.synod != NULL)
         session_release(&apply->session);
     description_release(&apply->description);

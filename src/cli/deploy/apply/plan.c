@@ -248,8 +248,12 @@ static bool address_changed(const struct plan_view *view, struct text *why)
                 continue;
             text_print(why,
                        "cluster.yaml lists %s at %s, but member %s has the address %s.\n"
-                       "To replace a host, give the new one a new name. To move a member with its "
-                       "data, first run: synod member update %s --peer-urls %s",
+                       "To replace a host, give the new one a new name. To move members with their "
+                       "data, take one at a time:\n"
+                       "  1. On its host, run: systemctl stop synod\n"
+                       "  2. Run: synod member update %s --peer-urls %s\n"
+                       "  3. Run this command again, with only that address changed.\n"
+                       "If the cluster cannot survive another failure, do step 2 first.",
                        host->name, host->peer_url, member->label, member->peer_url, member->label,
                        host->peer_url);
             return true;

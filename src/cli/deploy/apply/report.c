@@ -40,6 +40,12 @@ void report_made(struct apply *apply, const char *change)
     fflush(stdout);
 }
 
+void report_next(const struct apply *apply)
+{
+    if (!apply->json)
+        print_lines("Left for you to do:", &apply->next);
+}
+
 void report_why(const struct apply *apply, const char *lead)
 {
     fprintf(stderr, "synod apply: %s", lead);
@@ -64,6 +70,7 @@ static void print_json(const struct apply *apply, const char *result)
     json_lines(&json, "made", &apply->made);
     if (apply->ssh)
         json_lines(&json, "installed", &apply->installed);
+    json_lines(&json, "next", &apply->next);
     json_lines(&json, "kept", &apply->kept);
     json_lines(&json, "notes", &apply->notes);
     json_lines(&json, "unchecked", &apply->unchecked);

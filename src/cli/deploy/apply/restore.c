@@ -237,7 +237,7 @@ static void show_plan(const struct restore *r)
             apply,
             "Left out as gone: %s. Such a host must never start with its old data. To add it "
             "again,\n"
-            "empty its /var/lib/synod, and run synod apply --ssh --prune. Otherwise delete it from "
+            "empty its data directory, and run synod apply --ssh --prune. Otherwise delete it from "
             "%s.",
             names(r, r->request->gone, ", "), apply->description.path);
     for (size_t i = 0; i < r->warnings.count; i++)
@@ -388,7 +388,7 @@ static bool restore_all(const struct restore *r)
     return false;
 }
 
-bool restore_run(struct apply *apply, const struct restore_request *request)
+bool restore_run(struct apply *apply, const struct restore_request *request, int64_t *ret_revision)
 {
     struct restore r = {.apply = apply, .request = request};
     if (!prepare(&r))
@@ -408,6 +408,7 @@ bool restore_run(struct apply *apply, const struct restore_request *request)
         (void)unlink(arena_print(&apply->arena, "%s/%s/" UNREPORTED, apply->directory, name));
     }
     apply->gone = request->gone;
+    *ret_revision = r.revision;
     link_close(apply);
     return true;
 }

@@ -10,12 +10,10 @@
 
 #include "cli/deploy/apply/remote.h"
 #include "cli/deploy/apply/ssh.h"
+#include "cli/deploy/apply/verify.h"
 #include "cli/deploy/init.h"
 
 #include <unistd.h>
-
-#define ANSWER_TRIES 20
-#define ANSWER_PAUSE_MS 500
 
 struct rollout {
     struct apply *apply;
@@ -123,25 +121,6 @@ static const char *effect_on(struct apply *apply, const struct plan_host *host)
                : ", which has these settings";
 }
 
-/* A script sees its member only from its own host. New settings can hide it from all clients. */
-static bool still_answers(struct apply *apply, size_t index)
-{
-    const struct described_member *described = &apply->description.members[index];
-    if (apply->force || apply->view.hosts[index].state != HOST_MEMBER ||
-        !lines_have(&apply->installed, described->name))
-        return true;
-    for (int tries = 0; tries < ANSWER_TRIES; tries++) {
-        if (hosts_answers(apply, index))
-            return true;
-        uv_sleep(ANSWER_PAUSE_MS);
-    }
-    return text_fail(&apply->why,
-                     "%s no longer answers at %s, so no further host was changed.\nCheck the "
-                     "network, and the client URLs and TLS settings in " DESCRIPTION_FILE
-                     ". Then run this command again.",
-                     described->name, described->client_url);
-}
-
 static bool install_members(struct rollout *rollout, enum turn last)
 {
     struct apply *apply = rollout->apply;
@@ -154,9 +133,13 @@ static bool install_members(struct rollout *rollout, enum turn last)
                                : member_of(apply, i) != NULL ? "--new-peer-url"
                                                              : "--new-member";
             rollout->done |= (member_set)1 << i;
+            bool checks = !apply->force && !apply->dry_run;
+            bool took_writes = checks && verify_takes_writes(apply, i);
             if (!install(rollout, described->name, described->host, flag,
-                         effect_on(apply, &apply->view.hosts[i])) ||
-                !still_answers(apply, i))
+                         effect_on(apply, &apply->view.hosts[i])))
+                return false;
+            if (checks && lines_have(&apply->installed, described->name) &&
+                !verify_install(apply, i, took_writes))
                 return false;
         }
     }
@@ -207,13 +190,43 @@ static void choose_hosts(struct rollout *rollout)
         apply->description.archive_host.text != NULL && apply->description.archive.text != NULL;
 }
 
+/* The record is only a reminder, so a checkout that cannot be written is no obstacle. */
+static void note_archiver(struct apply *apply, const char *host)
+{
+    const struct lines hosts = record_lines(apply, "archiver");
+    const char *former = hosts.count > 0 ? hosts.of[hosts.count - 1] : NULL;
+    if (!lines_have(&apply->installed, ARCHIVER_NAME) ||
+        (former != NULL && strcmp(former, host) == 0))
+        return;
+    if (former != NULL)
+        lines_add(&apply->arena, &apply->next,
+                  arena_print(&apply->arena,
+                              "The archiver has moved. Unless that is the same machine, run "
+                              "`systemctl disable --now synod-archive` on %s.",
+                              former));
+    (void)record_append(apply, "archiver", host);
+    text_cut(&apply->why, 0);
+}
+
 static bool install_archiver(struct rollout *rollout)
 {
-    const struct description *description = &rollout->apply->description;
+    struct apply *apply = rollout->apply;
+    const struct description *description = &apply->description;
+    const char *host = description->archive_host.text;
     if (description->archive.text == NULL)
         return true;
-    if (description->archive_host.text != NULL)
-        return install(rollout, ARCHIVER_NAME, description->archive_host.text, NULL, "");
+    if (host != NULL && apply->passwords[description->users_count] == PASSWORD_FAILS)
+        return text_fail(&apply->why,
+                         "the archiver was not installed, because the cluster refuses the password "
+                         "in %s/" SECRETS "/" ARCHIVER_NAME ".password.\nIf your secrets are "
+                         "outdated, update them. To set this password, add --set-passwords.",
+                         apply->directory);
+    if (host != NULL) {
+        if (!install(rollout, ARCHIVER_NAME, host, NULL, ""))
+            return false;
+        note_archiver(apply, host);
+        return true;
+    }
     fputs("synod apply: warning: the archiver was not installed, because " DESCRIPTION_FILE
           " names no host for it. Run `synod init DIR --archive-host HOST`, or copy its folder by "
           "hand.\n",

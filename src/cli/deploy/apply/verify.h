@@ -1,0 +1,16 @@
+/* Looks at what the hosts' scripts have done. A script sees its member only from its own host. */
+#ifndef SYNOD_CLI_DEPLOY_APPLY_VERIFY_H
+#define SYNOD_CLI_DEPLOY_APPLY_VERIFY_H
+
+#include "cli/deploy/apply/apply.h"
+
+/* Does the cluster take a write through this listed host now? It changes no key and no revision. */
+bool verify_takes_writes(struct apply *apply, size_t index);
+/* After an install, a member that answered must still answer, and one that took writes must still
+ * take them. False: `why` has the cause. */
+bool verify_install(struct apply *apply, size_t index, bool took_writes);
+/* Waits until each member that is not gone has reported at least this revision. A failure is
+ * reported. */
+enum exit_code verify_restore(struct apply *apply, int64_t revision);
+
+#endif
