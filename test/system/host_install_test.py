@@ -302,6 +302,10 @@ def restart_loop(s: Site) -> None:
 
 def data_directory(s: Site) -> None:
     m1, moved = s.hosts[0], "/var/lib/a volume/synod"
+    usual = m1.settings.read_text()
+    append(m1.settings, "ETCD_DATA_DIR=/var/lib/typo\n")
+    s.expect("the running member shows where its data is", m1.install(), 1, False, "has its data in /var/lib/synod,")
+    m1.settings.write_text(usual)
     described = f"log-level: info\n  data-dir: {moved}"
     s.edit("log-level: info", described)
     s.expect("a member does not leave its data behind", m1.install(), 1, False, f"of /var/lib/synod to {moved}")

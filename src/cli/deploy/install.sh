@@ -112,7 +112,6 @@ find_program() {
 # data_directory SETTINGS: a flag in the unit overrides the file, which overrides the unit's variables.
 data_directory() {
     found=$(! has_systemd || property ExecStart | sed -nE 's/.* --?data-dir[= ]([^ ;]+).*/\1/p')
-    [ -n "$found" ] || found=$(setting SYNOD_DATA_DIR "$1")
     [ -n "$found" ] || found=$(setting ETCD_DATA_DIR "$1")
     [ -n "$found" ] || ! has_systemd ||
         found=$(property Environment | sed -nE 's/.*"ETCD_DATA_DIR=([^"]*)".*/\1/p; t; s/.*ETCD_DATA_DIR=([^ ]*).*/\1/p')
@@ -120,7 +119,7 @@ data_directory() {
     printf '/%s' "${found#/}"
 }
 has_data() { [ -e "$1/identity" ] || [ -e "$1/member" ]; }
-data_moves() { [ "$(readlink -m "$old_data")" != "$(readlink -m "$data")" ]; }
+is_other_directory() { [ "$(readlink -m "$1")" != "$(readlink -m "$data")" ]; }
 
 check_folder() {
     for file in $files "$unit.default"; do
@@ -169,7 +168,7 @@ check_not_stale() {
 
 check_member() {
     [ ! -e "$swapping" ] || fail "a restore was interrupted, so $data is incomplete and nothing was changed. Repeat the restore"
-    if data_moves && has_data "$old_data"; then
+    if is_other_directory "$old_data" && has_data "$old_data"; then
         fail "this member has its data in $old_data, and the new settings name $data, so nothing was changed. To keep it" \
             "there, set data-dir under settings in cluster.yaml. To move it, run 'systemctl stop synod', move the contents" \
             "of $old_data to $data, and install again"
@@ -224,7 +223,7 @@ claim_directory() {
         (umask 022 && mkdir -p "$1")
         [ "$(stat -L -c %U "$1")" = synod ] || { chown synod:synod "$1" && chmod 700 "$1"; }
     fi
-    as_synod test -w "$1" || fail "the user synod cannot write to $1; give it access, or choose an empty directory in cluster.yaml"
+    as_synod test -w "$1" || fail "the user synod cannot write to $1; give it access, for example with chown -R synod:synod"
 }
 
 # --- Files ---
@@ -256,8 +255,7 @@ write_draft() {
 
 # The package's settings, or another member's, must never be started in place of this member's.
 can_return() {
-    ! data_moves && [ -s "$settings" ] &&
-        { is_running || { grep -qxF "$own" "$settings" && [ "$(identity "$settings")" = "$(identity "$draft")" ]; }; }
+    [ -s "$settings" ] && { is_running || { grep -qxF "$own" "$settings" && [ "$(identity "$settings")" = "$(identity "$draft")" ]; }; }
 }
 
 # A member that waits to join finds its cluster through the list of members.
@@ -304,6 +302,7 @@ put_old_settings_back() {
     [ -s "$pending" ] || return 1
     { sed "/^$own\$/q" "$pending" && if grep -qxF "$own" "$pending"; then own_lines; fi; } >"$draft"
     ! cmp -s "$draft" "$settings" || return 1
+    ! is_other_directory "$(data_directory "$draft")" || return 1 # the data has moved
     replace "$draft" "$settings" 0 600
 }
 
@@ -316,8 +315,10 @@ runs_other_program() {
 }
 
 # Those of the process, because the file may have changed since its start.
+current_settings() { { tr '\0' '\n' <"/proc/$(main_pid)/environ" || cat "$settings" || true; } 2>/dev/null; }
+
 metrics_urls() {
-    { tr '\0' '\n' <"/proc/$(main_pid)/environ" || cat "$settings"; } 2>/dev/null | setting ETCD_LISTEN_METRICS_URLS - |
+    current_settings | setting ETCD_LISTEN_METRICS_URLS - |
         tr ', ' '\n' | grep '^http' | sed 's|//0\.0\.0\.0:|//127.0.0.1:|; s|//\[::\]:|//[::1]:|; s|//:|//127.0.0.1:|'
 }
 
@@ -420,7 +421,7 @@ drops_a_name() { names "$settings" | grep -qvxF "$(names "$draft")"; }
 
 install_member() {
     described=$(setting ETCD_DATA_DIR "$wanted")
-    [ "$described" != "$data" ] || claim_directory "$data"
+    [ -z "$described" ] || claim_directory "$data"
     # The others may need renewed certificates before this member can stop. Those for another address wait for the restart.
     installed='Only the certificates were installed'
     if is_running && drops_a_name; then installed='Nothing was changed'; else install_files; fi
@@ -431,7 +432,11 @@ install_member() {
     if [ -n "$reason" ] && [ -z "$force" ] && is_running; then check_may_stop; fi
     install_files
     install_settings "$new_settings"
-    if [ "$described" = "$data" ]; then grant_directory "$data"; else rm -f "$dropin"; fi
+    if [ "$data" = /var/lib/synod ]; then
+        rm -f "$dropin"
+    elif [ -n "$described" ] || [ -e "$dropin" ]; then
+        grant_directory "$data"
+    fi
     enable_unit
     if [ -z "$reason" ] && is_active; then
         say "$unit keeps running; new certificates need no restart"
@@ -440,7 +445,9 @@ install_member() {
     served='' patience=15
     if [ -n "$reason" ] || [ "$(property SubState)" != start ]; then restart_member; else watch_start 0; fi
     [ "$outcome" != exited ] || fail "$unit exits at its start. $halt"
-    [ "$outcome" != ready ] || ! runs_other_program || ! property ExecStart | grep -qE '^\{ path=([^;]*/)?synod ;' ||
+    # A wrapper starts a program that this script cannot know.
+    [ "$outcome" != ready ] || ! runs_other_program || [ "$(head -c 2 "$program" | tr -d '\0')" = '#!' ] ||
+        ! property ExecStart | grep -qE '^\{ path=([^;]*/)?synod ;' ||
         fail "$unit runs $(readlink "/proc/$(main_pid)/exe") instead of $program. Do not go on to the next host; see: systemctl cat $unit"
     if [ "$outcome" = ready ]; then
         say "$unit is ready"
@@ -628,7 +635,7 @@ fi
 check_folder
 find_program
 write_draft
-old_data=$(data_directory "$settings") data=$(data_directory "$draft")
+old_data=$(current_settings | data_directory -) data=$(data_directory "$draft")
 if [ -n "$check_only" ]; then
     check_restore
     exit 0

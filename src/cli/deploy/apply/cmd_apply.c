@@ -168,6 +168,13 @@ static enum exit_code change(struct apply *apply, const struct options *options,
     if (apply->dry_run)
         return EXIT_CODE_OK;
     enum exit_code code = verify_restore(apply, revision);
+    if (code == EXIT_CODE_IN_DOUBT)
+        print_safely(
+            stderr,
+            "But if members already serve clients, another restore loses their new writes. "
+            "In that case, repair the other members, and continue with:\n"
+            "  synod apply %s --ssh --set-passwords\n",
+            drift_directory(apply));
     if (code != EXIT_CODE_OK)
         return code;
     apply->set_passwords = true;

@@ -20,7 +20,7 @@
 
 #define HOLD "sh -c 'echo; exec cat'" /* the line shows that the login has succeeded */
 #define OUTPUT_MAX 16384              /* of which the start is kept */
-#define OPTIONS_MAX 3
+#define OPTIONS_MAX 4
 #define WORDS_MAX (2 * OPTIONS_MAX + 12)
 #define INHERIT (-1)
 #define NOTHING (-2)
@@ -238,6 +238,7 @@ static int start_master(struct apply *apply, struct ssh_host *host)
     close(output[0]);
     if (logged_in) {
         host->options[host->options_count++] = path;
+        host->options[host->options_count++] = "ControlMaster=no";
         return 0;
     }
     host->reason = last_line(apply, &messages);
@@ -268,12 +269,14 @@ bool ssh_host_answered(struct apply *apply, const char *name)
 {
     static const char *const answers[] = {"Connection refused",    "Permission denied",
                                           "Host key verification", "authentication failures",
-                                          "Disconnected from",     "Unable to negotiate"};
+                                          "Disconnected from",     "Unable to negotiate",
+                                          "Connection closed by",  "Connection reset by"};
     const struct ssh_host *host = host_of(apply, name);
     bool answered = host->connected;
     for (size_t i = 0; i < COUNT_OF(answers); i++)
         answered |= strstr(host->reason, answers[i]) != NULL;
-    return answered;
+    return answered &&
+           (host->connected || strstr(host->reason, "UNKNOWN") == NULL); /* a jump host */
 }
 
 void ssh_close(struct apply *apply)

@@ -42,10 +42,13 @@ static enum round try_write(struct apply *apply, size_t index)
 bool verify_takes_writes(struct apply *apply, size_t index)
 {
     bool sent = apply->sent;
-    bool takes = apply->has_quorum && apply->usable[index] && try_write(apply, index) == ROUND_OK;
+    enum round round = apply->has_quorum && apply->usable[index] ? ROUND_WAIT : ROUND_FAILED;
+    for (int tries = 0; round == ROUND_WAIT && tries < 2;
+         tries++) /* the first may meet an election */
+        round = try_write(apply, index);
     apply->sent = sent;
     text_cut(&apply->why, 0);
-    return takes;
+    return round == ROUND_OK;
 }
 
 /* New settings can hide a member from all clients. */
