@@ -495,6 +495,8 @@ class Scenario:
         self.check_archive("the writes after the restore", self.application.keys)
         self.check_no_copies("restore")
         self.site.hosts["10.0.0.3"].power_off()
+        self.check("a host that refuses ssh is not taken for lost", "--gone" not in self.site.attempt(f"{restore} --yes").stdout)
+        self.site.do("ip link set v10.0.0.3 down")  # until now, its network namespace has answered
         before, done = self.processes(THREE[:2]), self.site.attempt(f"{restore} --yes")
         self.check("with an unreachable host, a restore stops no member",
                    done.returncode == 1 and "--gone" in done.stdout and self.processes(THREE[:2]) == before, done.stdout)
