@@ -150,8 +150,9 @@ def after_changes(check, project, every, samples):
     project.run("ci", "--all", SKIPS_PART="smoke_test")
     check("a skip in CI counts too", "readiness.md was skipped" in project.text, project.text)
     check.equal("and CI then runs again", (project.run(), "smoke_test" in project.calls), ((0, {"ci"}), True))
+    project.run(program=".ci/run")
     check.equal("one flag repeats everything, and an experimental row may skip", project.run("--all", SKIPS="trial_test"), (0, every))
-    check("also CI", "smoke_test" in project.calls, project.calls)
+    check("also CI, which had passed on this commit", "smoke_test" in project.calls, project.calls)
 
 
 def failures(check, project, samples):
