@@ -359,7 +359,7 @@ static uint16_t furthest(const struct local *my, const uint64_t progress[MEMBERS
 {
     const struct peer *best = NULL;
     peers_each (peer, my)
-        if (peer_up(my, peer) && peer->hears_us &&
+        if (peer_up(my, peer) && peer->hears_us && (my->voters & peer_bit(peer)) != 0 &&
             (best == NULL || progress[peer->index] > progress[best->index]))
             best = peer;
     return best == NULL ? NODE_NONE : best->node;

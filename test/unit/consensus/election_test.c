@@ -340,6 +340,10 @@ static void it_hands_over_to_whoever_has_come_furthest(void **state)
     election_transfer(&s.e, &s.my, &s.lease, NODE_NONE, progress);
     assert_null(election_successor(&s.e, &s.my)); /* nobody is there */
     local_hear_all(&s.my);
+    s.my.voters &= ~peer_bit(&s.my.peers[2]); /* a learner cannot lead */
+    election_transfer(&s.e, &s.my, &s.lease, NODE_NONE, progress);
+    assert_int_equal(election_successor(&s.e, &s.my)->node, 4);
+    s.my.voters |= peer_bit(&s.my.peers[2]);
     s.my.peers[2].hears_us = false;
     election_transfer(&s.e, &s.my, &s.lease, NODE_NONE, progress);
     assert_int_equal(election_successor(&s.e, &s.my)->node, 4);
