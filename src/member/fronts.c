@@ -5,6 +5,7 @@
 #include "front/consul/front.h"
 #include "front/etcd/etcd.h"
 #include "front/redis/front.h"
+#include "front/synod/applied.h"
 #include "front/synod/limit_store.h"
 #include "front/synod/synod.h"
 #include "front/zookeeper/front.h"
@@ -224,6 +225,7 @@ bool fronts_open(struct local_member *m)
     if (front_open(&config, &m->error, &m->front) != STATUS_OK)
         return false;
     limit_store_open(m->front, real_world_world(m->real));
+    applied_open(m->front, real_world_world(m->real));
     return consul_front_open(m->consul, m->front, &m->error);
 }
 

@@ -3,6 +3,7 @@
  *
  * A call is one byte that selects the method, followed by a protobuf message. The byte 0xdf instead
  * sends another message on the latest call. The signs of raw_rig.h are the bytes from 0xe0 on. */
+#include "front/synod/applied.h"
 #include "front/synod/limit_store.h"
 #include "front/synod/synod.h"
 
@@ -22,6 +23,8 @@ static void say(struct front_socket *socket, struct bytes said)
         return;
     if (rig.front->limit_store == NULL)
         limit_store_open(rig.front, &rig.disk.world);
+    if (rig.front->applied == NULL)
+        applied_open(rig.front, &rig.disk.world);
     struct bytes message = bytes_from(said, 1);
     buffer_init(&out, &rig.mem, INT32_MAX);
     if (socket->transport == NULL) {

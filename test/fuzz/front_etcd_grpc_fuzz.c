@@ -7,6 +7,7 @@
  * their exercise. */
 #include "front/etcd/etcd.h"
 #include "front/grpc/http2.h"
+#include "front/synod/applied.h"
 #include "front/synod/limit_store.h"
 #include "front/synod/synod.h"
 #include "monitor/monitor.h"
@@ -56,6 +57,7 @@ static void rig_open(struct rig *rig, uint8_t choice)
         abort();
     fake_init(&rig->disk, 1);
     limit_store_open(rig->front, &rig->disk.world);
+    applied_open(rig->front, &rig->disk.world);
 }
 
 static void rig_close(struct rig *rig)

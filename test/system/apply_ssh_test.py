@@ -6,6 +6,7 @@ for the install script records its arguments. deploy_test.py uses real sshd and 
 """
 from __future__ import annotations
 
+import fcntl
 import json
 import os
 import pathlib
@@ -18,7 +19,7 @@ import cluster
 SSH = """#!/bin/bash
 while [ "$1" != -- ]; do echo "$1" >>"$HOSTS/options"; shift; done
 [ ! -e "$HOSTS/$2.down" ] || exit 255
-mkdir -p "$HOSTS/$2" && cd "$HOSTS/$2" && HOST=$2 exec sh -c "$3"
+mkdir -p "$HOSTS/$2" && cd "$HOSTS/$2" && HOST=$2 exec sh -c "${3//\\/dev\\/shm/$PWD}"
 """
 SCP = """#!/bin/bash
 while [ "$1" != -- ]; do shift; done
@@ -26,6 +27,8 @@ copy=$HOSTS/${3%%:*}/${3#*:}
 cp -r "$2" "$copy"
 echo 'echo "$HOST $*" >>"$HOSTS/runs"; echo script output
 [ ! -e "$HOSTS/$HOST.vanishes" ] || kill -9 "$(cat "$HOSTS/$HOST.vanishes")"
+[ ! -e "$HOSTS/$HOST.mute" ] || case $* in *"--may-stop yes"*) ;; *) exit 4 ;; esac
+case $* in *"--may-stop no"*) exit 3 ;; esac
 [ ! -e "$HOSTS/$HOST.needed" ] || exit 3; [ ! -e "$HOSTS/$HOST.fails" ]' >"$copy/install"
 """
 SUDO = '#!/bin/sh\nexec "$@"\n'
@@ -44,12 +47,15 @@ class Operator:
         pathlib.Path(run.folder, DIRECTORY).symlink_to("prod")
         self.runs: list[str] = []
 
+    def environment(self) -> dict[str, str]:
+        return {**self.run.environment(), "HOSTS": str(self.hosts), "PATH": f"{self.hosts}:{os.environ['PATH']}"}
+
     def apply(self, *flags: str) -> subprocess.CompletedProcess[str]:
         log = self.hosts / "runs"
         log.write_text("")
         done = subprocess.run([os.path.abspath(self.run.binary), "apply", "--ssh", *flags, "--", DIRECTORY],
-                              env={**self.run.environment(), "HOSTS": str(self.hosts), "PATH": f"{self.hosts}:{os.environ['PATH']}"},
-                              cwd=self.run.folder, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=180, check=False)
+                              env=self.environment(), cwd=self.run.folder,
+                              stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=180, check=False)
         self.runs = log.read_text().splitlines()
         return done
 
@@ -77,6 +83,29 @@ def first_runs(operator: Operator, check: cluster.Checks) -> None:
     check.equal("JSON stays alone on standard output", json.loads(done.stdout)["installed"], ["m1", "m2", "m3", "archiver"])
 
 
+def guards(operator: Operator, check: cluster.Checks) -> None:
+    site = operator.site
+    site.start(3, more={"ETCD_ELECTION_TIMEOUT": "3000", "ETCD_BCRYPT_COST": "4"})
+    site.settle()
+    mute = operator.mark(2, "mute")
+    done = operator.apply()
+    check("and passes its consent on", done.returncode == 0 and sum("--may-stop yes" in line for line in operator.runs) == 1, done)
+    mute.unlink()
+    down = [operator.mark(number, "down") for number in (1, 3)]
+    done = operator.apply()
+    check("without the locks of most hosts, it restarts no member", done.returncode == 1 and "rule out another run" in done.stderr, done)
+    for path in down:
+        path.unlink()
+    for path in operator.hosts.glob(f"{apply_test.host(2)}/synod-apply-*"):
+        with path.open() as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            done = operator.apply("--timeout", "1s")
+        check(f"it waits for the lock {path.suffix or 'of a run'}",
+              (done.returncode, operator.runs) == (4, []) and path.name in done.stderr, done)
+    check.equal("there are two", len(list(operator.hosts.glob(f"{apply_test.host(2)}/synod-apply-*"))), 2)
+    site.kill(3)
+
+
 def stale(operator: Operator, check: cluster.Checks) -> None:
     site = operator.site
     description, record = site.read("cluster.yaml"), site.read("bootstrapped")
@@ -86,10 +115,10 @@ def stale(operator: Operator, check: cluster.Checks) -> None:
     site.write("cluster.yaml", description.replace("users:\n", "users:\n  new: {read: [new/]}\n"))
     done = operator.apply("--dry-run")
     check("a dry run plans a user that has no password yet", done.returncode == 0 and "add user new" in done.stdout, done)
-    for what, edited, forgotten in (("settings", description.replace("settings:\n", "settings:\n  audit-log: admin\n"), "stamp"),
+    for what, edited, forgotten in (("settings", description.replace("front-threads: 2", "front-threads: 1"), "stamp"),
                                     ("member m2", re.sub("  m2: .*\n", "", description), re.escape(f"{apply_test.host(2)}:"))):
         site.write("cluster.yaml", edited)
-        site.write("bootstrapped", re.sub(f"(?m)^.*{forgotten}.*\n", "", record))
+        site.write("bootstrapped", re.sub(f"(?m)^(applied |.*{forgotten}).*\n", "", record))
         done = operator.apply("--prune")
         check(f"a checkout that does not know the {what} changes nothing",
               done.returncode == 1 and what in done.stderr and not operator.runs and "done:" not in done.stdout, done)
@@ -146,9 +175,14 @@ def later_runs(operator: Operator, check: cluster.Checks) -> None:
     needed = operator.mark(2, "needed")
     done = operator.apply("--overwrite")
     check("a member that must not stop holds up no other host, and fails the run",
-          (done.returncode, operator.visited()) == (1, [3, 2, 1, 9]) and "needs them: m2" in done.stderr, done)
+          (done.returncode, operator.visited()) == (1, [3, 2, 1, 9]) and "m2 was not restarted" in done.stderr, done)
     check("--overwrite keeps that guard", all("--known-stamps any" in line and "--force" not in line for line in operator.runs))
     needed.unlink()
+    mute = operator.mark(2, "mute")
+    done = operator.apply()
+    check("apply asks the cluster for a script that gets no answer",
+          (done.returncode, operator.visited()) == (1, [3, 2, 1, 9]) and "no further failure is safe" in done.stderr, done)
+    mute.unlink()
     vanishes = operator.mark(2, "vanishes")
     vanishes.write_text(str(site.processes[2].pid))
     done = operator.apply()
@@ -157,6 +191,7 @@ def later_runs(operator: Operator, check: cluster.Checks) -> None:
     vanishes.unlink()
     site.start(2, more={"ETCD_ELECTION_TIMEOUT": "3000", "ETCD_BCRYPT_COST": "4"})
     apply_test.says(check, "it returns", site.apply(), 0)
+    guards(operator, check)
     stale(operator, check)
     reminders(operator, check)
     site.client("member", "remove", "m3")
@@ -165,6 +200,7 @@ def later_runs(operator: Operator, check: cluster.Checks) -> None:
     site.write("secrets/root.password", "outdated\n")
     done = operator.apply()
     check("the members are installed even if root cannot log in", done.returncode == 1 and {1, 2} <= set(operator.visited()), done)
+    check("but keep the hash of the password that works", all("--keep-root-hash" in line for line in operator.runs), operator.runs)
 
 
 def test(run: cluster.Run) -> None:

@@ -492,6 +492,14 @@ def variants(check, run):
     says(check, "client certificates and the archiver", site.apply("--bootstrap"), 0, "done: grant role root to user archiver",
          "the archiver, which may have just started")
     says(check, "an archiver that does not report is a difference", site.apply(), 0, "the archiver has not reported", "Nothing was changed")
+    description = site.read("cluster.yaml")
+    site.describe([1, 2, 3], init=False)
+    site.write("next-stamp", "helm-1")
+    os.rename(site.path("secrets/root.key"), site.path("away"))
+    says(check, "a hook without the certificate does not pass", site.apply("--leaving=", "--timeout", "1s"), 1, "cannot check",
+         "allowQuorumLoss")
+    os.rename(site.path("away"), site.path("secrets/root.key"))
+    site.write("cluster.yaml", description)
     site.write("secrets/archiver.password", "new\r\n")
     says(check, "its password is set too", site.apply("--set-passwords"), 0, "done: set the password of user archiver",
          "archiver: the folder here is out of date")

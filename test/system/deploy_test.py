@@ -11,9 +11,10 @@ must lose nothing.
   repair     All certificates expire, and root's password is lost.
   move       A host is reinstalled, and another gets a new address.
   kill       apply is killed after each of its calls of ssh and scp, and during an install.
+  checkouts  Two operators and a pipeline work on one cluster, also at the same time, in an outage and after a restore.
   upgrade    The last release sets up the directory and the hosts. They are upgraded, and rolled back.
   restore    All hosts are restored from the archive.
-  secrets    Both CAs, all passwords and the archive key are replaced.
+  secrets    Both CAs, all passwords and the archive key are replaced. Then all secrets are lost.
   adopt      Hosts are configured by hand, and then taken over.
 
 This needs root.
@@ -449,6 +450,63 @@ class Scenario:
         self.check_no_copies(f"kill {number}")
         return result
 
+    # --- checkouts ---
+
+    def checkouts(self):
+        self.deploy()
+        self.site.do("cp -r prod stale")
+        self.simultaneous_rollouts()
+        self.pipeline()
+        self.application.stop()
+        self.site.do(". prod/root.env; synod snapshot save saved.db")
+        self.on_hosts("systemctl stop synod")
+        for flags in "", "--restore saved.db --yes":
+            done = self.site.attempt(f"synod apply stale --ssh {flags}")
+            self.check(f"in an outage the hosts know that a description was replaced {flags}",
+                       done.returncode == 1 and "was replaced" in done.stdout and self.processes() == ["0"] * 3, done.stdout)
+        self.site.do("cp -r prod before; synod apply prod --ssh --restore saved.db --yes --gone m2,m3")
+        done = self.site.attempt("synod apply stale --prune")
+        self.check("the record survives a restore", done.returncode == 1 and "was replaced" in done.stdout, done.stdout)
+        self.on_hosts("systemctl stop synod")
+        printed = self.site.do("synod apply before --ssh")
+        self.check.equal("no checkout starts a host that the restore left out", self.processes(THREE[1:]), ["0"] * 2)
+        self.check("apply says how it can return", "m3 was not installed" in printed, printed)
+        self.on_hosts("rm -r /var/lib/synod", THREE[1:])
+        self.site.do("synod apply prod --ssh --prune")
+        self.check("that works", self.deployment.wait_voters(THREE))
+        self.site.do("synod apply prod --ssh")
+        self.on_hosts("systemctl stop synod")
+        self.site.do("synod apply prod --ssh")
+        self.check("and they are members like the others", self.deployment.wait_voters(THREE))
+
+    def simultaneous_rollouts(self):
+        """The second lists the members in another order, so each run begins with another host."""
+        self.set_snapshot_count(1000)
+        self.site.do("cp -r prod second; sed -i '/^  m1:/{h;d}; /^  m3:/G' second/cluster.yaml")
+        self.on_hosts("""mkdir -p /etc/systemd/system/synod.service.d; systemctl daemon-reload
+            printf '[Service]\\nExecStartPre=sleep 2\\n' >/etc/systemd/system/synod.service.d/slow.conf""")
+        began, most = time.monotonic(), 0
+        runs = [self.site.start(f"exec synod apply {name} --ssh", stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+                for name in ("prod", "second")]
+        while any(run.poll() is None for run in runs):
+            most = max(most, sum(cluster.http_get(f"http://{address}:2381/livez")[0] != 200 for address in THREE))
+            time.sleep(0.1)
+        printed = "".join(run.communicate()[0] for run in runs)
+        self.check("of two simultaneous rollouts, one waits",
+                   [run.returncode for run in runs] == [0, 0] and "waiting for another" in printed, printed)
+        self.check.equal("so one member is down at a time", most, 1)
+        self.check_unharmed("simultaneous rollouts", THREE, began)
+        self.on_hosts("rm /etc/systemd/system/synod.service.d/slow.conf")
+
+    def pipeline(self):
+        self.site.do("git init -q; git config user.name test; git config user.email test@localhost; git add prod/cluster.yaml; "
+                     "git commit -qm first; git tag applied")
+        for count in 2000, 3000:
+            self.set_snapshot_count(count)
+            self.site.do("git commit -qam next; rm prod/bootstrapped")
+            self.follow("Apply from a pipeline")
+            self.check.equal("a pipeline changes a setting", self.running_setting("ETCD_SNAPSHOT_COUNT"), [str(count)] * 3)
+
     # --- upgrade ---
 
     def upgrade(self):
@@ -541,6 +599,28 @@ class Scenario:
         self.check_archive("the writes with the new key", self.application.keys)
         self.deployment.kill(THREE)
         self.check_writes("after a restart with the new secrets", THREE)
+        self.lose_secrets()
+        self.second_user()
+
+    def lose_secrets(self):
+        before = self.processes()
+        self.site.do("""mv prod lost; mkdir -p prod/secrets; cp lost/cluster.yaml lost/bootstrapped prod
+                        cp lost/secrets/app.password prod/secrets""")
+        self.follow("Replace lost secrets")
+        self.check.equal("no member restarts for that", self.processes(), before)
+        self.deployment.kill(THREE)
+        self.check_writes("after a restart with the replaced secrets", THREE)
+        self.check_archive("the writes with the replaced secrets", self.application.keys)
+
+    def second_user(self):
+        (add, remove), old = self.blocks["Change a password without an outage"], self.deployment.password("app")
+        self.commands("Change a password without an outage")
+        self.type(add)
+        printed = self.site.do("for user in app app2; do . prod/$user.env; synod put app/a 1; done")
+        self.check.equal("both users write", printed.count("set at"), 2)
+        self.type(remove)
+        self.check("then only the second does", "set at" in self.site.do(". prod/app2.env; synod put app/a 2")
+                   and not self.deployment.accepts(THREE[0], "app", old))
 
     # --- adopt ---
 
@@ -586,8 +666,11 @@ class Scenario:
 PARTS = {"members": {"Deploy", "Bootstrap a cluster", "Replace a failed member", "Add a member", "Add a user",
                      "Rotate and revoke certificates", "Remove a member"},
          "bootstrap": {"Copy the folders by hand"}, "settings": {"Change a setting"}, "repair": {"Reset root's password"},
-         "move": set(), "kill": set(), "upgrade": {"Rolling upgrade"}, "restore": {"Restore with synod apply"},
-         "secrets": {"Replace the CAs and passwords", "Change the key"}, "adopt": {"Adopt a cluster that was made by hand"}}
+         "move": set(), "kill": set(), "checkouts": {"Apply from a pipeline"},
+         "upgrade": {"Rolling upgrade"}, "restore": {"Restore with synod apply"},
+         "secrets": {"Replace the CAs and passwords", "Change the key", "Replace lost secrets",
+                     "Change a password without an outage"},
+         "adopt": {"Adopt a cluster that was made by hand"}}
 
 
 def test(run):

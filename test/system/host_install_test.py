@@ -37,6 +37,7 @@ start() (
 )
 case $* in
 *LoadState*) echo loaded ;;
+*EnvironmentFiles*) printf '%s (ignore_errors=yes)\n' /etc/default/$unit /etc/default/second ;;
 *MainPID*) alive && cat /run/$unit.pid || echo 0 ;;
 *ActiveState*) state active activating activating inactive ;;
 *SubState*) state running start auto-restart dead ;;
@@ -290,6 +291,39 @@ def quorum(s: Site) -> None:
         host.wait_active()
 
 
+def unanswered(s: Site) -> None:
+    m1 = s.hosts[0]
+    description = s.description.read_text()
+    s.edit("\nsettings:\n", "\nclient-certificates: true\nsettings:\n  listen-metrics-urls: https://127.0.0.11:2381\n")
+    append(m1.settings, "ETCD_LISTEN_METRICS_URLS=\n")
+    s.expect("a member gets client certificates, and loses its metrics port", m1.install(), 0, True)
+    s.change_setting()
+    done = m1.install()
+    s.check("the script asks with the member's certificate", done[:2] == (0, True) and "warning" not in done.said, done)
+    m1.do("kill", "-STOP", m1.show("MainPID"))
+    s.change_setting()
+    s.expect("a ready member that gives no answer keeps running", m1.install(), 4, False, "add --force")
+    m1.do("kill", "-CONT", m1.show("MainPID"))
+    s.expect("apply can forbid the restart", m1.install("--may-stop", "no"), 3, False)
+    replace(m1.settings, "ETCD_LISTEN_METRICS_URLS=\n", "")
+    s.description.write_text(description)
+    s.synod("init", "prod")
+    s.expect("or allow it", m1.install("--may-stop", "yes"), 0, True)
+
+
+def record(s: Site) -> None:
+    m1, kept = s.hosts[0], s.hosts[0].root / "lib/synod-applied"
+    shutil.copytree(s.home / "prod/m1", s.home / "applied")
+    for first, flags, code, newest in (("2 a b", [], 0, "2 a b"), ("10 a c", ["--known-stamps", "any"], 0, "10 a c"),
+                                       ("9 a d", ["--known-stamps", "any"], 1, "10 a c"), ("9 a d", [], 0, "10 a c"),
+                                       ("1 f e", ["--known-stamps", "any"], 0, "1 f e")):
+        (s.home / "applied/applied").write_text(f"synod-applied-1 {first}\n")
+        s.check.equal(f"the record {first} with {flags}", (m1.install(*flags, folder="applied").code, kept.read_text()),
+                      (code, f"synod-applied-1 {newest}\n"))
+    (s.home / "applied/root.hash").write_text("wrong\n")
+    s.expect("a failing password's hash is left out", m1.install("--keep-root-hash", folder="applied"), 0, False, "up to date")
+
+
 def restart_loop(s: Site) -> None:
     m1, m2, _ = s.hosts
     for _ in range(3):
@@ -306,6 +340,11 @@ def data_directory(s: Site) -> None:
     append(m1.settings, "ETCD_DATA_DIR=/var/lib/typo\n")
     s.expect("the running member shows where its data is", m1.install(), 1, False, "has its data in /var/lib/synod,")
     m1.settings.write_text(usual)
+    (m1.files / "config.yaml").write_text('name: m1\ndata-dir: "/var/lib/in config"  # moved\n')
+    for line, found in ("ETCD_DATA_DIR=/var/lib/second", "second"), ("ETCD_CONFIG_FILE=/etc/synod/config.yaml", "in config"):
+        m1.settings.with_name("second").write_text(line)
+        s.expect(f"a second file of the unit counts: {line}", m1.install(), 1, False, f"settings name /var/lib/{found},")
+    m1.settings.with_name("second").unlink()
     described = f"log-level: info\n  data-dir: {moved}"
     s.edit("log-level: info", described)
     s.expect("a member does not leave its data behind", m1.install(), 1, False, f"of /var/lib/synod to {moved}")
@@ -331,18 +370,9 @@ def moves(s: Site) -> None:
     shutil.copytree(s.home / "prod/m1", s.home / "stale")
     shutil.copy(s.home / "other/m1/peer-ca.crt", s.home / "stale")
     s.expect("a stale folder brings back no CA", s.hosts[0].install("--known-stamps", "none", folder="stale"), 1, False, "has CAs")
-    shutil.copy(s.home / "prod/m1/peer-ca.crt", s.home / "stale")
-    append(s.home / "stale/peer-ca.crt", (s.home / "other/m1/peer-ca.crt").read_text())
-    for folder in "stale", "prod/m1":
-        s.expect("a CA is added, and dropped", s.hosts[0].install("--known-stamps", "any", folder=folder), 0, False)
-    s.expect("a folder from between those steps is refused", s.hosts[0].install("--known-stamps", "none", folder="stale"),
-             1, False, "were replaced")
-    s.expect("but the current one is not", s.hosts[0].install("--known-stamps", "none"), 0, False)
     s.hosts[0].do("mount", "-n", "-t", "tmpfs", "-o", "size=8m", "none", "/var/lib/synod")
     s.expect("a restore does not begin on a full disk", s.hosts[0].install("--check-restore"), 1, False, "64 MiB")
     s.hosts[0].do("umount", "-n", "/var/lib/synod")
-    append(m3.settings, "# load-balancer: lb.example.com\n")
-    s.expect("nor does it drop a load balancer", m3.install("--known-stamps", "none"), 1, False, "lb.example.com")
     m3.install("--stop")
     s.expect("a member that was left out does not start with its data", m3.install("--new-member"), 1, False, "second one")
     m3.install()
@@ -380,9 +410,6 @@ def archiver(s: Site) -> None:
     s.synod("init", "prod")
     s.expect("a new location takes a new key", host.install(), 0, True)
     s.check("the old key is saved", (host.files / "archive.key.old").read_text() == old_key != (host.files / "archive.key").read_text())
-    shutil.copytree(s.home / "prod/archiver", s.home / "old-archiver")
-    (s.home / "old-archiver/archive.key").write_text(old_key)
-    s.expect("a stale folder does not bring it back", host.install("--known-stamps", "none", folder="old-archiver"), 1, False, "newer")
     s.edit("/var/lib/second", "s3://backups/prod")
     (host.root / "etc/ssl/certs").mkdir(parents=True)
     shutil.copy(s.home / "prod/secrets/client-ca.crt", host.root / "etc/ssl/certs/ca-certificates.crt")
@@ -406,11 +433,13 @@ def restore(s: Site) -> None:
     m3.install("--stop")
     m1.install("--stop")
     (m1.data / "old").touch()
+    applied = (m1.data / "applied").read_bytes()
     s.expect("nor is a bad file", m1.install("--restore", s.description, *flags), 1, False, "was not changed")
     s.check("the data stays", (m1.data / "old").exists() and (m1.data / "identity").exists())
     for step in m1.killed_installs(lambda: None, *arguments):
         s.expect(f"a restore that is killed at step {step} starts no member", m1.install(), 1, False, "Repeat the restore")
     s.check.equal("the old data is moved aside", len(list(m1.data.parent.glob("synod.old-*/old"))), 1)
+    s.check("the member keeps its record", (m1.data / "applied").read_bytes() == applied)
     s.check("the new data is synod's", all(path.stat().st_uid == 987 for path in m1.data.rglob("*")) and not (m1.data / "old").exists())
     m2.do("mount", "--bind", "/var/lib/synod", "/var/lib/synod")
     s.expect("--force restores a running member, here on a mount point", m2.install(*arguments, "--force"), 0, True, "stays stopped")
@@ -427,7 +456,7 @@ def test(run: Any) -> None:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     os.umask(0o022)
     site = Site(run)
-    for part in first_install, changes, kills, quorum, restart_loop, data_directory, moves, archiver, restore:
+    for part in first_install, changes, kills, unanswered, quorum, record, restart_loop, data_directory, moves, archiver, restore:
         part(site)
     site.check.finish()
 

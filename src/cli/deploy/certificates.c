@@ -314,10 +314,10 @@ static bool covers(X509 *certificate, const char *host)
 }
 
 static bool is_fit(const struct pair *pair, const struct ca *ca,
-                   const struct net_certificate *request)
+                   const struct net_certificate *request, const char *usage)
 {
     bool fit = pair_matches(pair) && !expires_within(pair->certificate, RENEW_DAYS) &&
-               refusal_of(ca, pair->certificate, request->usage, VERIFIER_SYNOD) == NULL;
+               refusal_of(ca, pair->certificate, usage, VERIFIER_SYNOD) == NULL;
     for (size_t i = 0; fit && i < request->hosts_count; i++)
         fit = covers(pair->certificate, request->hosts[i]);
     return fit;
@@ -428,19 +428,20 @@ static void keep_names(struct init *init, const struct pair *pair, struct net_ce
                      "Renewals keep it only while that file exists. %s delete the file, and run "
                      "synod init again\n",
                      init_path(init, pair->certificate_name), name,
-                     strstr(request->usage, "clientAuth") == NULL
+                     strstr(pair->certificate_name, "/server.") != NULL
                          ? "List it under load-balancer. To drop it,"
                          : "To drop it,");
     }
     GENERAL_NAMES_free(names);
 }
 
+/* The present certificate needs only the usages in `needed`. */
 static bool provide(struct init *init, const char *stem, struct ca *ca,
-                    struct net_certificate request)
+                    struct net_certificate request, const char *needed)
 {
     struct pair pair;
     bool good = pair_read(init, stem, &pair);
-    bool fit = good && !init->renew && is_fit(&pair, ca, &request);
+    bool fit = good && !init->renew && is_fit(&pair, ca, &request, needed);
     keep_names(init, &pair, &request);
     good =
         good && (fit || issue(init, &pair, ca, request)) &&
@@ -456,13 +457,14 @@ static bool provide(struct init *init, const char *stem, struct ca *ca,
             min_u64(init->valid_until_s, seconds_of(X509_get0_notAfter(pair.certificate)));
     }
     if (good && request.hosts_count > 0 && ca->refusal == NULL)
-        ca->refusal = refusal_of(ca, pair.certificate, request.usage, VERIFIER_STRICT);
+        ca->refusal = refusal_of(ca, pair.certificate, needed, VERIFIER_STRICT);
     X509_free(pair.certificate);
     EVP_PKEY_free(pair.key);
     return good;
 }
 
-/* Without a common name, which would log in as a user. */
+/* Without a common name, which would log in as a user. If clients need a certificate, the install
+ * script asks the member with its own, unless the usual metrics port answers. */
 bool certificate_for_member(struct init *init, const char *stem, struct ca *ca, const char *host)
 {
     const struct description *d = &init->description;
@@ -471,15 +473,15 @@ bool certificate_for_member(struct init *init, const char *stem, struct ca *ca, 
     size_t count = 1;
     for (size_t i = 0; !peer && i < d->load_balancer_count; i++)
         hosts[count++] = d->load_balancer[i];
-    return provide(
-        init, stem, ca,
-        (struct net_certificate){.hosts = hosts,
-                                 .hosts_count = count,
-                                 .usage = peer ? "serverAuth,clientAuth" : "serverAuth"});
+    const char *usage = peer || d->client_certificates ? "serverAuth,clientAuth" : "serverAuth";
+    return provide(init, stem, ca,
+                   (struct net_certificate){.hosts = hosts, .hosts_count = count, .usage = usage},
+                   peer || settings_have_own_metrics(d) ? usage : "serverAuth");
 }
 
 bool certificate_for_user(struct init *init, const char *stem, const char *user)
 {
     return provide(init, stem, &init->client_ca,
-                   (struct net_certificate){.common_name = user, .usage = "clientAuth"});
+                   (struct net_certificate){.common_name = user, .usage = "clientAuth"},
+                   "clientAuth");
 }

@@ -99,6 +99,8 @@ void description_release(struct description *description);
 /* 32 hexadecimal digits: a hash of the token and the settings that all members share. The members,
  * users and archive do not count. "" without a token. */
 const char *description_stamp(const struct description *description, struct arena *arena);
+/* "NAME=VALUE" in the flag's own syntax. NULL: it only repeats the default of `synod init`. */
+const char *description_setting(const struct described_value *setting, struct arena *arena);
 /* Warns of valid entries that are probably mistakes. `command` is "init" or "apply". */
 void description_warn(const struct description *description, const char *command);
 /* Writes "PATH:LINE: " and the problem to `error`, and returns false. */

@@ -95,13 +95,14 @@ static bool warn_if_moved(struct init *init, const struct described_member *memb
         print_safely(stderr,
                      "synod init: warning: %s:%zu: the peer URL of %s has changed, which synod "
                      "apply refuses. To replace its host, give the new one another name. To move "
-                     "it with its data, first run: synod member update %s --peer-urls %s\n",
+                     "it with its data, first stop it, and then run: synod member update %s "
+                     "--peer-urls %s\n",
                      init->description.path, member->line, member->name, member->name,
                      init_quote(init, member->peer_url));
     return true;
 }
 
-/* A comment, from which the install script sees that a stale folder would drop a name. */
+/* A comment, from which the install script sees that new certificates would drop a name. */
 static const char *load_balancer_line(struct init *init)
 {
     const struct description *d = &init->description;

@@ -99,6 +99,8 @@ const char *init_hex(struct init *init, const uint8_t *data, size_t size);
 /* Refuses a description that the packaged units could not run. */
 bool settings_check(const struct description *description, struct text *error);
 const char *settings_of_member(struct init *init, const struct described_member *member);
+/* Does the description replace the metrics port, which needs no certificate? */
+bool settings_have_own_metrics(const struct description *description);
 /* The IP address that the member's host must have; "" if that is unknown. */
 const char *settings_bound_address(struct init *init, const struct described_member *member);
 

@@ -10,6 +10,7 @@ valid_until=0
 
 # Run this as root on the host. It installs the files beside it, and starts the service. It can be repeated.
 usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--new-member] [--known-stamps STAMP,...]
+          [--may-stop yes|no] [--keep-root-hash]
        $0 --stop
        $0 --check-restore
        $0 --restore FILE --bump-revision N [--without NAME,...] [--force]
@@ -17,12 +18,16 @@ usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--new-member] [--know
   --keep-data     this host's data is meant for $name, although it had another name or cluster token
   --new-peer-url  the cluster has the folder's peer URL, from synod member update
   --new-member    the cluster lacks this member, so refuse to start it with old data
-  --known-stamps  refuse to overwrite settings with another stamp, or to bring back old keys; 'any' accepts all
+  --known-stamps  refuse to overwrite settings with another stamp, or unknown CAs; 'any' accepts all
+  --may-stop      whether the member may be restarted, if synod apply has found that out
+  --keep-root-hash
+                  keep this host's hash of root's password, because the cluster refuses the folder's password
   --stop          only stop the service
   --check-restore check that a restore could begin here, and change nothing
   --restore       restore a snapshot, move the old data aside, and do not start
   --without       leave these members out of the restored cluster
-Exit codes: 0 success, 1 failure, 2 usage error, 3 the restart must wait, because the quorum needs the member."
+Exit codes: 0 success, 1 failure, 2 usage error, 3 the restart must wait, because the quorum needs the member,
+4 the restart must wait, because the member does not say whether the quorum needs it."
 set -eu
 umask 077
 PATH=$PATH:/usr/sbin:/sbin
@@ -32,11 +37,12 @@ settings=/etc/default/$unit
 dropin=/etc/systemd/system/$unit.service.d/synod-init.conf
 pending=/etc/synod/.restart-$unit # exists until a needed restart has succeeded; holds the old settings, if any can return
 swapping=/etc/synod/.restore      # exists while a restore replaces the data
-replaced=/etc/synod/.replaced-cas # fingerprints of the CA files that this host has had
+record=/var/lib/synod-applied     # synod apply reads it without sudo
 key=/etc/synod/archive.key
 draft=/run/.$unit.draft
 own='# Settings for this host only go below this line. The install script keeps them.'
 changed='' force='' keep_data='' new_peer_url='' known_stamps='' new_member='' check_only='' postponed='' stop='' snapshot='' bump='' without=''
+may_stop='' keep_hash=''
 
 # The terminal may be gone, which must not interrupt a change.
 say() { printf '%s: %s\n' "$name" "$*" || true; }
@@ -109,12 +115,23 @@ find_program() {
     program=${program:-synod}
 }
 
-# data_directory SETTINGS: a flag in the unit overrides the file, which overrides the unit's variables.
+# variables SETTINGS: those of the unit, and then those of its files, with SETTINGS as the script's own file.
+variables() {
+    ! has_systemd || property Environment | xargs -rn 1
+    paths=$(! has_systemd || property EnvironmentFiles | sed 's/ (ignore_errors=[a-z]*)$//')
+    printf '%s\n' "${paths:-$settings}" | while read -r path; do
+        if [ "$path" = "$settings" ]; then grep -a '' "$1"; else grep -as '' "$path"; fi || true
+    done
+}
+flag() { ! has_systemd || property ExecStart | sed -nE "s/.* --?$1[= ]([^ ;]+).*/\\1/p"; }
+
+# Reads the member's variables. A configuration file overrides the unit's flags, which override the variables.
 data_directory() {
-    found=$(! has_systemd || property ExecStart | sed -nE 's/.* --?data-dir[= ]([^ ;]+).*/\1/p')
-    [ -n "$found" ] || found=$(setting ETCD_DATA_DIR "$1")
-    [ -n "$found" ] || ! has_systemd ||
-        found=$(property Environment | sed -nE 's/.*"ETCD_DATA_DIR=([^"]*)".*/\1/p; t; s/.*ETCD_DATA_DIR=([^ ]*).*/\1/p')
+    given=$(cat) config=$(flag config-file)
+    [ -n "$config" ] || config=$(printf '%s\n' "$given" | setting ETCD_CONFIG_FILE -)
+    found=$([ -z "$config" ] || sed -nE "s/^data-dir: *[\"']?([^\"'#]*[^\"'# \r]).*/\\1/p" "$config" || true)
+    [ -n "$found" ] || found=$(flag data-dir)
+    [ -n "$found" ] || found=$(printf '%s\n' "$given" | setting ETCD_DATA_DIR -)
     found=${found:-/var/lib/synod}
     printf '/%s' "${found#/}"
 }
@@ -135,9 +152,8 @@ check_folder() {
 
 aliases() { sed -n 's/^# load-balancer: //p' "$1" 2>/dev/null | tr ' ' '\n'; }
 certificates() { tr -d '\r\n' <"$1" | grep -o 'BEGIN CERTIFICATE-----[^-]*'; }
-fingerprint() { { echo "${1##*/}" && certificates "$1" | sort -u; } | sha256sum; }
-cas_change() { [ -e "/etc/synod/$1" ] && [ "$(fingerprint "/etc/synod/$1")" != "$(fingerprint "$here/$1")" ]; }
 
+# The record of synod apply cannot show what was installed by hand, or by release 0.6.
 check_not_stale() {
     stale="so nothing was changed. Another operator may have installed them: update your checkout and its secrets. To"
     stale="$stale overwrite them, add --overwrite to synod apply"
@@ -150,19 +166,6 @@ check_not_stale() {
         [ ! -e "/etc/synod/$file" ] || [ "$(token "$settings")" != "$(token "$wanted")" ] ||
             certificates "/etc/synod/$file" | grep -qxF "$(certificates "$here/$file")" ||
             fail "this host has CAs that your directory does not know ($file), $stale"
-        ! cas_change "$file" || ! grep -qsxF "$(fingerprint "$here/$file")" "$replaced" ||
-            fail "this host has had these CAs before, and they were replaced ($file), so nothing was changed. If your secrets are" \
-                "outdated, update them. To go back to these CAs, add --overwrite to synod apply"
-    done
-    set -f
-    for alias in $(aliases "$settings"); do
-        aliases "$wanted" | grep -qxF "$alias" ||
-            fail "this host has settings with the load balancer $alias, which your directory does not list, $stale"
-    done
-    set +f
-    for old in "$key".old*; do
-        [ "$unit" = synod ] || ! key_changes || ! cmp -s "$old" "$here/archive.key" ||
-            fail "this host has newer settings and a newer archive key than your directory, $stale"
     done
 }
 
@@ -195,7 +198,9 @@ check_member() {
         fail "this member has the peer URL $old_url, and $url could cut it off, so nothing was changed. If that is a mistake," \
             "correct cluster.yaml. Otherwise, if it has joined a cluster, run 'systemctl stop synod' here, and then" \
             "'synod member update $(setting ETCD_NAME "$settings" | grep . || echo "$name") --peer-urls $url' through the" \
-            "other members. If the quorum needs this member, update it before you stop it. Then $by_hand --new-peer-url"
+            "other members. If the quorum needs this member, update it before you stop it. Then $by_hand --new-peer-url." \
+            "If most members have lost their addresses already, first install all their folders with that flag, and then" \
+            "update each member"
     fi
 }
 
@@ -234,13 +239,29 @@ install_files() {
     [ -d /etc/synod ] || install -d -m 755 /etc/synod
     as_synod test -x /etc/synod || { chgrp synod /etc/synod && chmod g+rx /etc/synod; }
     for file in $files; do
+        [ "$file" != root.hash ] || [ -z "$keep_hash" ] || [ ! -e /etc/synod/root.hash ] || continue
         # A member reloads its certificates, and needs root's hash only to bootstrap.
         if [ "$unit" != synod ] || { [ "$file" = root.hash ] && ! is_active; }; then
             cmp -s "$here/$file" "/etc/synod/$file" || need_restart
         fi
-        case $file in *-ca.crt) ! cas_change "$file" || fingerprint "/etc/synod/$file" >>"$replaced" ;; esac
         put "$here/$file" "/etc/synod/$file" synod 640
     done
+}
+
+# Prints the number of the newest entry, the cluster, and that entry's hash.
+newest_in() { sed -nE '1s/^synod-applied-1 ([0-9]{1,16} [0-9a-f]+ [0-9a-f]+)$/\1/p' "$1" 2>/dev/null || true; }
+
+# Only synod apply puts a record into the folder, so a folder that is copied by hand may have an outdated one.
+install_record() {
+    # shellcheck disable=SC2046
+    set -- $(newest_in "$here/applied") $(newest_in "$record")
+    [ -e "$here/applied" ] && [ $# -ge 3 ] || return 0
+    if [ $# = 3 ] || [ "$2" != "$5" ] || [ "$1" -gt "$4" ]; then
+        (umask 022 && mkdir -p "${record%/*}")
+        replace "$here/applied" "$record" 0 644
+    elif [ "$3" != "$6" ] && [ -n "$known_stamps" ] && [ -z "$force" ]; then
+        fail "a newer description was applied to this host meanwhile, so nothing was changed. Update your checkout"
+    fi
 }
 
 own_lines() { [ ! -e "$settings" ] || sed "1,/^$own\$/d" "$settings"; }
@@ -302,7 +323,7 @@ put_old_settings_back() {
     [ -s "$pending" ] || return 1
     { sed "/^$own\$/q" "$pending" && if grep -qxF "$own" "$pending"; then own_lines; fi; } >"$draft"
     ! cmp -s "$draft" "$settings" || return 1
-    ! is_other_directory "$(data_directory "$draft")" || return 1 # the data has moved
+    ! is_other_directory "$(variables "$draft" | data_directory)" || return 1 # the data has moved
     replace "$draft" "$settings" 0 600
 }
 
@@ -315,17 +336,18 @@ runs_other_program() {
 }
 
 # Those of the process, because the file may have changed since its start.
-current_settings() { { tr '\0' '\n' <"/proc/$(main_pid)/environ" || cat "$settings" || true; } 2>/dev/null; }
+current_settings() { { tr '\0' '\n' <"/proc/$(main_pid)/environ" || variables "$settings" || true; } 2>/dev/null; }
 
-metrics_urls() {
-    current_settings | setting ETCD_LISTEN_METRICS_URLS - |
+# local_urls VARIABLE
+local_urls() {
+    current_settings | setting "$1" - |
         tr ', ' '\n' | grep '^http' | sed 's|//0\.0\.0\.0:|//127.0.0.1:|; s|//\[::\]:|//[::1]:|; s|//:|//127.0.0.1:|'
 }
 
 # Prints the HTTP status of a path on the metrics port, or nothing.
 http_status() (
     set -f
-    for url in $(metrics_urls); do
+    for url in $(local_urls ETCD_LISTEN_METRICS_URLS); do
         case $url in https:*) continue ;; esac
         # shellcheck disable=SC2016
         timeout 10 bash -c 'h=${0%:*} p=${0##*:}; exec 3<>"/dev/tcp/${h//[][]/}/${p%/}" && printf "GET %s HTTP/1.0\r\n\r\n" "$1" >&3 &&
@@ -337,9 +359,12 @@ http_status() (
 # Prints why the member must not stop, and returns 0 (it may), 1 (it must not) or 4 (no answer).
 ask() (
     set -f
-    for url in $(metrics_urls); do
+    certificate=$(current_settings | setting ETCD_CERT_FILE -) private=$(current_settings | setting ETCD_KEY_FILE -)
+    demands=$(current_settings | setting ETCD_TRUSTED_CA_FILE -)
+    for url in $(local_urls ETCD_LISTEN_METRICS_URLS) $(local_urls ETCD_LISTEN_CLIENT_URLS); do
         set -- status --may-stop --endpoints "$url"
-        case $url in https:*) set -- "$@" --insecure-skip-tls-verify ;; esac # this host's own; its certificate may have expired
+        # The server is this host's own, and its certificate may have expired.
+        case $url in https:*) set -- "$@" --insecure-skip-tls-verify ${demands:+--cert "$certificate" --key "$private"} ;; esac
         status=0
         answer=$(without_variables "$program" "$@" 2>&1) || status=$?
         if [ "$status" = 2 ]; then # 0.5 lacks the flag, but during a rollback the running program has it
@@ -351,7 +376,17 @@ ask() (
     return 4
 )
 
+is_ready() { is_active && [ "$(http_status /readyz)" != 503 ]; }
+
+# postpone EXIT_CODE OBSTACLE...
+postpone() {
+    postponed=$1 && shift
+    fail "$unit needs a restart, because $reason, but $*"
+}
+
 check_may_stop() {
+    [ "$may_stop" != yes ] || return 0
+    [ "$may_stop" != no ] || postpone 3 "synod apply allows none now. $installed"
     began=$(date +%s) seconds=10
     while :; do
         status=0
@@ -359,14 +394,20 @@ check_may_stop() {
         [ "$status" = 1 ] || break
         # Several rollouts in a row look like a restart loop, until that member has run for 90 s.
         case $seconds,$why in 10,*"keeps restarting"*) seconds=100 && say "waiting up to $seconds s, because $why" ;; esac
-        [ "$(date +%s)" -lt $((began + seconds)) ] || postponed=3
-        [ -z "$postponed" ] ||
-            fail "$unit needs a restart, because $reason, but $why. $installed. Repair what" \
-                "'synod status' shows, and install again, as 'synod apply DIR --ssh' does. To accept an outage, add --force"
+        [ "$(date +%s)" -lt $((began + seconds)) ] ||
+            postpone 3 "$why. $installed. Repair what 'synod status' shows, and install again, as 'synod apply DIR --ssh'" \
+                "does. To accept an outage, add --force"
         sleep 1
     done
-    [ "$status" = 0 ] ||
-        say "warning: cannot ask whether the cluster can spare this member: its metrics port does not answer, or the program is 0.5"
+    [ "$status" != 0 ] || return 0
+    if ! is_ready; then
+        say "warning: this member is not ready, and does not say whether the cluster can spare it"
+    elif [ -n "$known_stamps" ]; then
+        postpone 4 "it does not say whether the cluster can spare it. synod apply asks the cluster instead"
+    else
+        postpone 4 "it does not say whether the cluster can spare it, as with release 0.5. $installed. Run" \
+            "'synod apply DIR --ssh', which asks the cluster. Or check that 'synod status' allows a failure, and add --force"
+    fi
 }
 
 # watch_start OLD_PID: sets `outcome` to ready, waiting or exited. systemd would restart a failing member forever.
@@ -399,7 +440,7 @@ start_member() {
 
 restart_member() {
     # A restart that repairs an outage cannot be ready before the other members have theirs.
-    if is_active && [ "$(http_status /readyz)" != 503 ]; then served=yes patience=120; fi
+    if is_ready; then served=yes patience=120; fi
     if is_running; then say "restarting $unit${reason:+, because $reason}"; fi
     start_member
     if [ "$outcome" = exited ]; then
@@ -420,17 +461,18 @@ names() { { setting ETCD_INITIAL_ADVERTISE_PEER_URLS "$1" | sed -E 's|^[a-z]*://
 drops_a_name() { names "$settings" | grep -qvxF "$(names "$draft")"; }
 
 install_member() {
-    described=$(setting ETCD_DATA_DIR "$wanted")
-    [ -z "$described" ] || claim_directory "$data"
+    install_record
     # The others may need renewed certificates before this member can stop. Those for another address wait for the restart.
-    installed='Only the certificates were installed'
-    if is_running && drops_a_name; then installed='Nothing was changed'; else install_files; fi
+    installed='Only the certificates were installed' later=''
+    if is_running && drops_a_name; then installed='Nothing was changed' later=yes; else install_files; fi
     reason='' new_settings=''
     if runs_other_program; then reason="its program changed"; fi
     if settings_need_restart; then new_settings=yes; fi
     if [ -e "$pending" ] || [ -n "$new_settings" ]; then reason="its settings changed"; fi
     if [ -n "$reason" ] && [ -z "$force" ] && is_running; then check_may_stop; fi
-    install_files
+    described=$(setting ETCD_DATA_DIR "$wanted")
+    [ -z "$described" ] || claim_directory "$data"
+    [ -z "$later" ] || install_files
     install_settings "$new_settings"
     if [ "$data" = /var/lib/synod ]; then
         rm -f "$dropin"
@@ -555,10 +597,12 @@ restore() {
     restored=$beside/.synod-restored
     rm -rf "$restored"
     restore_into "$restored"
+    [ ! -f "$data/applied" ] || cp -P "$data/applied" "$restored" # the member's copy of the record
     chown -hR synod:synod "$restored"
     if has_systemd; then control stop "$unit"; fi
     [ ! -e "$data/lock" ] || flock -n "$data/lock" true || fail "a process still uses $data, so nothing was changed. Stop it first"
     install_files
+    install_record
     replace /dev/null "$swapping" 0 600
     if [ -n "$(entries "$data")" ]; then
         number=1
@@ -591,12 +635,14 @@ while [ $# -gt 0 ]; do
     --keep-data) keep_data=yes ;;
     --new-peer-url) new_peer_url=yes ;;
     --new-member) new_member=yes ;;
+    --keep-root-hash) keep_hash=yes ;;
     --check-restore) check_only=yes ;;
     --stop) stop=yes ;;
-    --known-stamps | --restore | --bump-revision | --without)
+    --known-stamps | --may-stop | --restore | --bump-revision | --without)
         [ -n "${2-}" ] || misused "$1 needs a value"
         case $1 in
         --known-stamps) known_stamps=$2 ;;
+        --may-stop) case $2 in yes | no) may_stop=$2 ;; *) misused "--may-stop needs yes or no" ;; esac ;;
         --restore) case $2 in /*) snapshot=$2 ;; *) snapshot=$PWD/$2 ;; esac ;;
         --bump-revision) bump=$2 ;;
         --without) without=$2 ;;
@@ -635,7 +681,7 @@ fi
 check_folder
 find_program
 write_draft
-old_data=$(current_settings | data_directory -) data=$(data_directory "$draft")
+old_data=$(current_settings | data_directory) data=$(variables "$draft" | data_directory)
 if [ -n "$check_only" ]; then
     check_restore
     exit 0

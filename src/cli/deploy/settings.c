@@ -303,11 +303,29 @@ static const char *listeners(struct init *init, const char *scheme, const char *
     return init_format(init, "%s", buffer);
 }
 
+bool settings_have_own_metrics(const struct description *d)
+{
+    return setting_of(d, "listen-metrics-urls") != NULL;
+}
+
 const char *settings_bound_address(struct init *init, const struct described_member *member)
 {
     bool bound = is_address(member->host) && !is_loopback(member->host) &&
                  setting_of(&init->description, "listen-peer-urls") == NULL;
     return bound ? member->host : "";
+}
+
+const char *description_setting(const struct described_value *setting, struct arena *arena)
+{
+    char buffer[VALUE_MAX];
+    struct options options;
+    options_init(&options, &serve_spec);
+    const struct option *flag = options_flag(&options, setting->name);
+    const char *line =
+        arena_print(arena, "%s=%s", flag != NULL ? flag->name : setting->name,
+                    flag != NULL ? spell(flag, setting->text, buffer) : setting->text);
+    options_release(&options);
+    return strcmp(line, RETENTION "=" RETENTION_DEFAULT) != 0 ? line : NULL;
 }
 
 /* An edit that leaves the members' variables as they are restarts nothing, so it must keep the
@@ -316,28 +334,21 @@ const char *settings_bound_address(struct init *init, const struct described_mem
 const char *description_stamp(const struct description *d, struct arena *arena)
 {
     uint8_t sum[SHA256_DIGEST_LENGTH];
-    struct options options;
     if (d->recorded[RECORDED_TOKEN].text == NULL)
         return "";
     const char *line =
         arena_print(arena, "%s %u %u %u %d", d->recorded[RECORDED_TOKEN].text, d->client_port,
                     d->peer_port, d->metrics_port, d->client_certificates);
     SHA256((const uint8_t *)line, strlen(line), sum);
-    options_init(&options, &serve_spec);
     for (size_t i = 0; i < d->settings_count; i++) {
-        char buffer[VALUE_MAX];
         uint8_t digest[SHA256_DIGEST_LENGTH];
-        const struct described_value *setting = &d->settings[i];
-        const struct option *flag = options_flag(&options, setting->name);
-        line = arena_print(arena, "%s=%s", flag != NULL ? flag->name : setting->name,
-                           flag != NULL ? spell(flag, setting->text, buffer) : setting->text);
-        if (strcmp(line, RETENTION "=" RETENTION_DEFAULT) == 0)
+        line = description_setting(&d->settings[i], arena);
+        if (line == NULL)
             continue;
         SHA256((const uint8_t *)line, strlen(line), digest);
         for (size_t k = 0; k < sizeof sum; k++)
             sum[k] ^= digest[k];
     }
-    options_release(&options);
     struct text stamp = text_of(arena_alloc(arena, 2 * STAMP_SIZE + 1), 2 * STAMP_SIZE + 1);
     for (size_t i = 0; i < STAMP_SIZE; i++)
         text_print(&stamp, "%02x", sum[i]);

@@ -44,6 +44,26 @@ bool may_stop(const json_t *document)
     return answer != NULL ? json_is_true(answer) : may_stop_by_margin(document);
 }
 
+const json_t *status_member_named(const json_t *document, const char *name)
+{
+    size_t i = 0;
+    while (status_member_at(document, i) != NULL &&
+           strcmp(field_text(status_member_at(document, i), "name"), name) != 0)
+        i++;
+    return status_member_at(document, i);
+}
+
+bool may_stop_other(const json_t *document, const char *name)
+{
+    const json_t *entry = status_member_named(document, name);
+    const json_t *answer = json_object_get(entry, "may_stop");
+    if (entry == NULL || answer != NULL)
+        return json_is_true(answer);
+    return !json_is_true(json_object_get(entry, "alive")) ||
+           json_array_size(json_object_get(document, "members")) <= 2 ||
+           field_number(json_object_get(document, "verdict"), "failures_tolerated") > 0;
+}
+
 /* NULL after a message. */
 static json_t *fetch(struct session *session)
 {

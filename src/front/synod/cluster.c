@@ -1,6 +1,7 @@
 /* The service synod.Cluster: the health status, the request for a bootstrap, and reading and
  * changing the consensus algorithm. */
 #include "front/http/pages.h"
+#include "front/synod/applied.h"
 #include "front/synod/internal.h"
 #include "monitor/monitor.h"
 
@@ -189,6 +190,7 @@ const struct method agreement_methods[] = {
     {"Health", NULL, ACCESS_ANYBODY, .anytime = true, .request = call_cluster_health},
     {"State", NULL, ACCESS_ANYBODY, .anytime = true, .request = call_member_state},
     {"Bootstrap", NULL, ACCESS_ANYBODY, .anytime = true, .request = call_bootstrap},
+    {"Applied", NULL, ACCESS_ROOT, .diagnostic = true, .request = call_applied},
     {"Agreement", NULL, ACCESS_USER, .request = call_agreement},
     {"Change", NULL, ACCESS_ROOT, .fresh = true, .request = call_change},
     {"MemberAdd", NULL, ACCESS_ROOT, .fresh = true, .request = call_member_add},

@@ -1,5 +1,6 @@
 /* Registers all gRPC services of the client port, etcd's and Synod's own, with the server. */
 #include "front/http/pages.h"
+#include "front/synod/applied.h"
 #include "front/synod/internal.h"
 #include "front/synod/limit_store.h"
 
@@ -65,6 +66,7 @@ static void api_metrics(struct front *front, struct buffer *out)
 
 static void api_free(struct front *front)
 {
+    applied_close(front);
     limit_store_close(front);
     etcd_free(front);
     grpc_free(front);

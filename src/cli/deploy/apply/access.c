@@ -319,8 +319,8 @@ static enum round plan_passwords(struct apply *apply, const struct existing *exi
 static enum round plan_root(struct apply *apply, const struct existing *existing)
 {
     static const char set_password[] = "give user root the password that the members were given";
-    if (!apply->auth_enabled && apply->session.synod->grpc.token != NULL &&
-        has_name(existing->users, "root") && !lines_have(&apply->made, set_password))
+    if (link_is_limited(apply) && has_name(existing->users, "root") &&
+        !lines_have(&apply->made, set_password))
         plan(apply, (struct access_change){ACCESS_SET_PASSWORD, "root", apply->root_password,
                                            .text = set_password});
     enum round round = plan_user(apply, existing, "root", NULL);

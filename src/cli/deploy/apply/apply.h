@@ -11,8 +11,8 @@
 #define SYNOD_CLI_DEPLOY_APPLY_APPLY_H
 
 #include "cli/cli.h"
+#include "cli/deploy/apply/history.h"
 #include "cli/deploy/apply/plan.h"
-#include "cli/deploy/description.h"
 
 #include <limits.h>
 
@@ -68,6 +68,27 @@ enum check {
     CHECK_ARCHIVER = 8,
 };
 
+/* copies.c */
+struct copies {
+    struct history history; /* the newest copy, and later this run's record */
+    const char *text;       /* of `history`; NULL: it has no entry */
+    uint64_t taken;         /* the highest number of a copy that must be replaced */
+    member_set shared;      /* the listed hosts whose members need no copy any more */
+    bool is_kept;           /* a host or member that keeps a copy has answered */
+};
+
+/* checkout.c */
+struct checkout {
+    struct facts facts;
+    const char *previous_hash; /* of the text of --previous */
+    struct lines stamps;       /* of the settings that this checkout may replace */
+    uint64_t known;            /* the newest entry that it knew when the run began */
+    bool confirmed;            /* the operator has accepted what it undoes */
+    bool is_current;           /* it knows all entries */
+    bool is_allowed;
+    bool is_restored; /* this run replaces the data of all hosts but `gone` */
+};
+
 struct apply {
     const char *directory;
     struct description description;
@@ -78,7 +99,9 @@ struct apply {
     bool json;
     bool ssh;
     bool force;
-    bool overwrite;
+    bool overwrite;  /* or --force */
+    bool restores;   /* --restore was given */
+    bool unattended; /* --yes was given */
     bool set_passwords;
     member_set gone; /* hosts that a restore has left out: they count as silent former members */
     bool hook;       /* --leaving was given */
@@ -117,16 +140,20 @@ struct apply {
     struct lines installed;     /* the folders that --ssh has installed */
     struct lines next;          /* what the operator must do afterwards, also after a failure */
     struct ssh_host *ssh_hosts; /* ssh.c */
+    struct copies copies;
+    struct checkout checkout;
     enum password_state passwords[DESCRIPTION_USERS_MAX + 1]; /* by passwords_user's index */
     uint64_t passwords_spent_ms;
     bool archiver_enabled; /* this run has given it its login or its role */
     bool had_quorum;
-    bool shown; /* `difference` is complete */
-    bool sent;  /* a change may have reached the cluster */
+    bool root_refused; /* the cluster has refused the password in the secrets */
+    bool shown;        /* `difference` is complete */
+    bool sent;         /* a change may have reached the cluster */
 };
 
 /* --- rounds.c --------------------------------------------------------------------------------- */
 
+uint64_t now_ms(void);
 /* Fills the view and `has_quorum`, as far as the hosts answer, and changes nothing. False: the
  * cluster has a quorum and contradicts the description; `why` says how. */
 bool rounds_observe(struct apply *apply);
@@ -145,6 +172,8 @@ void report_difference(struct apply *apply);
 void report_made(struct apply *apply, const char *change);
 /* Prints "synod apply: ", `lead` and the lines of `why` on standard error. */
 void report_why(const struct apply *apply, const char *lead);
+/* Asks at the terminal. */
+bool report_confirmed(void);
 /* Prints `apply->next`, which the JSON output has already. */
 void report_next(const struct apply *apply);
 /* Prints the end of a run. `result` is the JSON field of that name. */
@@ -161,6 +190,8 @@ bool link_init(struct apply *apply, bool anonymous);
 void link_close(struct apply *apply);
 /* Connects to this endpoint, unless it is in use, and logs in if that is needed. */
 enum round link_open(struct apply *apply, size_t index);
+/* Until authentication is first enabled, root's login is valid only for etcd's API. */
+bool link_is_limited(const struct apply *apply);
 /* Calls the member in use. The response lives until the end of the round. NULL: it failed. */
 const void *link_call(struct apply *apply, const struct rpc_method *method,
                       const ProtobufCMessage *request);
@@ -176,6 +207,8 @@ enum round link_change(struct apply *apply, const struct rpc_method *method,
 void hosts_ask(struct apply *apply);
 /* Asks one host, and leaves the view as it is. */
 bool hosts_answers(struct apply *apply, size_t index);
+/* Do the members say that the cluster can spare this one now? If not, `why` gets the reason. */
+bool hosts_can_spare(struct apply *apply, size_t index);
 /* Asks each host that waits for it for a bootstrap. */
 enum round hosts_bootstrap(struct apply *apply);
 /* Fails if two hosts serve with different members, as they do after a mistaken recovery. */

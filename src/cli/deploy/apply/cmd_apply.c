@@ -1,4 +1,5 @@
 /* synod apply: its flags, and the hosts that they name (apply.h). */
+#include "cli/deploy/apply/checkout.h"
 #include "cli/deploy/apply/restore.h"
 #include "cli/deploy/apply/rollout.h"
 #include "cli/deploy/apply/ssh.h"
@@ -18,15 +19,18 @@ static const struct option flags[] = {
              "again that was removed"},
     {"set-passwords", OPTION_BOOL,
      .help = "give users the passwords in DIR/secrets, if those fail; never root's"},
+    {"overwrite", OPTION_BOOL,
+     .help = "go on although this description was replaced, DIR is outdated, or a restore was "
+             "interrupted"},
+    {"previous", OPTION_STRING, .hint = "FILE",
+     .help = "the cluster.yaml that was applied last, for a pipeline that does not commit "
+             "DIR/bootstrapped"},
     {"dry-run", OPTION_BOOL, .help = "print the changes, and make none"},
     {"timeout", OPTION_DURATION, .preset = "2m", .minimum = 1000000,
      .maximum = INT64_C(604800000000000), .help = "time limit for each wait"},
     {"json", OPTION_BOOL, .help = "print JSON"},
     {"ssh", OPTION_BOOL, .group = "Hosts",
      .help = "also install the hosts' folders, with your ssh, scp and the hosts' sudo"},
-    {"overwrite", OPTION_BOOL,
-     .help = "with --ssh: go on although the cluster has members, settings or CAs that DIR does "
-             "not know, or a restore was interrupted"},
     {"force", OPTION_BOOL,
      .help = "with --ssh: like --overwrite, and also restart members that the quorum needs"},
     {"restore", OPTION_STRING, .group = "Restore", .hint = "FILE",
@@ -65,8 +69,10 @@ static const struct options_spec spec = {
         "the quorum cannot spare, is skipped, and the run fails at its end. Set users, keys and\n"
         "ports in ~/.ssh/config.\n"
         "\n"
-        "DIR/bootstrapped records that the cluster exists, and prevents a second bootstrap.\n"
-        "Keep it together with cluster.yaml.\n"
+        "Hosts and members record the applied descriptions. One that has been replaced changes\n"
+        "nothing, and an edit of an outdated checkout first lists what it would undo.\n"
+        "DIR/bootstrapped says which entry this checkout knows, and prevents a second bootstrap.\n"
+        "Commit it together with cluster.yaml.\n"
         "Exit codes: 0 success, 1 refused or a host failed, 2 usage error or invalid description,\n"
         "4 timed out with nothing changed, 5 timed out after a change (run it again).\n",
     .examples = "  synod apply prod --ssh --bootstrap\n"
@@ -150,8 +156,7 @@ static void warn_of_new_secrets(struct apply *apply)
 static enum exit_code change(struct apply *apply, const struct options *options, member_set gone)
 {
     const struct restore_request request = {options_string(options, "restore"),
-                                            options_number(options, "bump-revision"), gone,
-                                            options_bool(options, "yes")};
+                                            options_number(options, "bump-revision"), gone};
     warn_of_new_secrets(apply);
     description_warn(&apply->description, "apply");
     if (apply->hook && !hook_allows_restarts(apply))
@@ -160,7 +165,7 @@ static enum exit_code change(struct apply *apply, const struct options *options,
         return rounds_fail(apply, false);
     if (!apply->ssh)
         return rounds_run(apply);
-    if (!options_given(options, "restore"))
+    if (!apply->restores)
         return rollout_unless_restoring(apply);
     int64_t revision = 0;
     if (!restore_run(apply, &request, &revision))
@@ -177,7 +182,6 @@ static enum exit_code change(struct apply *apply, const struct options *options,
             drift_directory(apply));
     if (code != EXIT_CODE_OK)
         return code;
-    apply->set_passwords = true;
     apply->scope = gone != 0 && apply->prune ? SCOPE_ADD : apply->scope;
     code = rollout_run(apply, ~(member_set)0);
     if (code != EXIT_CODE_OK)
@@ -197,9 +201,11 @@ static bool is_set(const struct options *options, const char *name)
 
 static enum exit_code check_flags(const struct options *options)
 {
-    static const char *const needs[][2] = {{"force", "ssh"},    {"overwrite", "ssh"},
-                                           {"restore", "ssh"},  {"bump-revision", "restore"},
-                                           {"gone", "restore"}, {"yes", "restore"}};
+    static const char *const needs[][2] = {{"force", "ssh"},
+                                           {"restore", "ssh"},
+                                           {"bump-revision", "restore"},
+                                           {"gone", "restore"},
+                                           {"yes", "restore"}};
     static const char *const excludes[][2] = {
         {"prune", "keep-members"}, {"ssh", "leaving"}, {"restore", "bootstrap"}};
     for (size_t i = 0; i < COUNT_OF(needs); i++) {
@@ -234,10 +240,12 @@ static enum exit_code run(struct options *options)
     apply->prune = options_bool(options, "prune");
     apply->scope = apply->prune ? SCOPE_PRUNE : keep ? SCOPE_KEEP : SCOPE_ADD;
     apply->dry_run = options_bool(options, "dry-run");
-    apply->set_passwords = options_bool(options, "set-passwords");
+    apply->restores = options_given(options, "restore");
+    apply->unattended = options_bool(options, "yes");
+    apply->set_passwords = options_bool(options, "set-passwords") || apply->restores;
     apply->ssh = options_bool(options, "ssh");
     apply->force = options_bool(options, "force");
-    apply->overwrite = options_bool(options, "overwrite");
+    apply->overwrite = options_bool(options, "overwrite") || apply->force;
     apply->json = options_bool(options, "json");
     apply->hook = options_given(options, "leaving");
     apply->view.chart = apply->hook || keep;
@@ -250,6 +258,8 @@ static enum exit_code run(struct options *options)
         lines_add(&apply->arena, &apply->next, arena_string(&apply->arena, bytes_cut(&rest, '\n')));
     if (!description_read(apply->directory, &apply->description, &apply->why) ||
         (apply->ssh && !settings_check(&apply->description, &apply->why)) ||
+        (options_given(options, "previous") &&
+         !checkout_read_previous(apply, options_string(options, "previous"))) ||
         !list_hosts(apply, options) || !find_gone(apply, options, &gone))
         report_why(apply, "");
     else

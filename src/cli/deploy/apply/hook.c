@@ -67,15 +67,6 @@ const char *hook_leaving_problem(struct apply *apply)
 
 /* --- Restarts --------------------------------------------------------------------------------- */
 
-static const json_t *entry_named(const json_t *status, const char *name)
-{
-    size_t i = 0;
-    while (status_member_at(status, i) != NULL &&
-           strcmp(field_text(status_member_at(status, i), "name"), name) != 0)
-        i++;
-    return status_member_at(status, i);
-}
-
 static bool is_down(const json_t *entry)
 {
     return entry != NULL && !json_is_true(json_object_get(entry, "alive"));
@@ -88,7 +79,7 @@ static bool shrinks_with_a_failure(const struct apply *apply, const json_t *best
     bool failed = false;
     for (size_t i = 0; i < apply->endpoints_count; i++) {
         if (i < apply->view.hosts_count)
-            failed |= is_down(entry_named(best, apply->view.hosts[i].name));
+            failed |= is_down(status_member_named(best, apply->view.hosts[i].name));
         else
             shrinks |= apply->usable[i];
     }
@@ -104,13 +95,13 @@ static size_t first_needed(const struct apply *apply, json_t *const *statuses, c
     const struct plan_view *view = &apply->view;
     bool only_failed = shrinks_with_a_failure(apply, best);
     for (size_t i = view->hosts_count; i-- > 0;) {
-        const json_t *entry = entry_named(best, view->hosts[i].name);
+        const json_t *entry = status_member_named(best, view->hosts[i].name);
         const char *role = field_text(json_object_get(entry, "report"), "role");
         if (entry == NULL || strcmp(role, "learner") == 0)
             continue;
         bool spare = only_failed           ? is_down(entry)
                      : statuses[i] != NULL ? may_stop(statuses[i])
-                                           : !json_is_false(json_object_get(entry, "may_stop"));
+                                           : may_stop_other(best, view->hosts[i].name);
         if (spare)
             break;
         if (strcmp(view->hosts[i].stamp, stamp) != 0)
@@ -132,6 +123,25 @@ static void explain_refusal(struct apply *apply, size_t needed, const json_t *st
                field_text(json_object_get(status, "verdict"), "text"));
 }
 
+/* Such members run, and one of them may be needed. With two, waiting would not help. */
+static void explain_blindness(struct apply *apply)
+{
+    const struct plan_view *view = &apply->view;
+    for (size_t i = 0; apply->endpoints_count > 2 && i < view->hosts_count; i++) {
+        if (!view->hosts[i].bad_certificate)
+            continue;
+        text_print(
+            &apply->why,
+            "cannot check that the quorum can spare the members, because %s refuses the "
+            "hook's client certificate (%s).\n"
+            "Give the release a Secret with a valid certificate for root. To upgrade without "
+            "this check, set allowQuorumLoss=true (in a parent chart, under synod), and set "
+            "it back afterwards.",
+            view->hosts[i].name, view->hosts[i].detail);
+        return;
+    }
+}
+
 /* Fills `why` if the restarts must not begin now. False: a member is silent, and the others have
  * not missed it yet. */
 static bool survey_restarts(struct apply *apply, const char *stamp)
@@ -150,9 +160,12 @@ static bool survey_restarts(struct apply *apply, const char *stamp)
     size_t needed = first_needed(apply, statuses, best, stamp);
     if (needed != SIZE_MAX)
         explain_refusal(apply, needed, best);
+    else if (best == NULL)
+        explain_blindness(apply);
     for (size_t i = 0; i < view->hosts_count; i++)
-        settled &= statuses[i] != NULL ||
-                   !json_is_true(json_object_get(entry_named(best, view->hosts[i].name), "alive"));
+        settled &=
+            statuses[i] != NULL ||
+            !json_is_true(json_object_get(status_member_named(best, view->hosts[i].name), "alive"));
     for (size_t i = 0; i < view->hosts_count; i++)
         json_decref(statuses[i]);
     return settled;

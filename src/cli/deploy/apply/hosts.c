@@ -1,6 +1,8 @@
 /* What `synod apply` asks of each host directly: its state, and a bootstrap. */
 #include "cli/deploy/apply/apply.h"
 
+#include "cli/status/may_stop.h"
+
 #include "synod.pb-c.h"
 
 #include <stdlib.h>
@@ -112,6 +114,25 @@ json_t *hosts_status(struct apply *apply, size_t index)
     json_t *status = status_parse(target->rpc.response);
     targets_free(&apply->session, target, 1);
     return status;
+}
+
+/* The member's own answer counts. Without one, that of the best informed other member does. */
+bool hosts_can_spare(struct apply *apply, size_t index)
+{
+    json_t *best = apply->usable[index] ? hosts_status(apply, index) : NULL;
+    bool own = best != NULL;
+    for (size_t i = 0; !own && i < apply->view.hosts_count; i++) {
+        json_t *status = apply->usable[i] && i != index ? hosts_status(apply, i) : NULL;
+        bool better = status_is_as_informed(status, best);
+        json_decref(better ? best : status);
+        best = better ? status : best;
+    }
+    bool spare = own ? may_stop(best) : may_stop_other(best, apply->view.hosts[index].name);
+    if (!spare)
+        text_add(&apply->why, best != NULL ? field_text(json_object_get(best, "verdict"), "text")
+                                           : "no member reports its status");
+    json_decref(best);
+    return spare;
 }
 
 enum round hosts_bootstrap(struct apply *apply)

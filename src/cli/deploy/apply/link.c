@@ -73,6 +73,11 @@ void link_close(struct apply *apply)
     client_use_endpoints(apply->session.synod, &apply->endpoints[apply->link_index], 1);
 }
 
+bool link_is_limited(const struct apply *apply)
+{
+    return !apply->auth_enabled && apply->session.synod->grpc.token != NULL;
+}
+
 static void *round_alloc(void *arena, size_t size)
 {
     return arena_alloc(arena, size);
@@ -119,6 +124,7 @@ enum round link_failure(struct apply *apply, const char *what)
 {
     const struct grpc_status *status = &apply->session.rpc.status;
     bool final = is_final(apply);
+    apply->root_refused |= status->error == ERROR_PASSWORD_WRONG;
     text_print(&apply->why, final ? "cannot %s: %s: %s" : "the cluster to %s\n  %s: %s", what,
                apply->endpoints[apply->link_index].text, status->message);
     if (status->error == ERROR_PASSWORD_WRONG || (final && status->error == ERROR_NO_USER))

@@ -62,8 +62,7 @@ enum round members_read(struct apply *apply)
     Synod__AgreementRequest empty = SYNOD__AGREEMENT_REQUEST__INIT;
     const Synod__AgreementResponse *agreement = NULL;
     struct plan_view *view = &apply->view;
-    /* Until authentication is first enabled, root's login is valid only for etcd's API. */
-    if (apply->auth_enabled || apply->session.synod->grpc.token == NULL) {
+    if (!link_is_limited(apply)) {
         agreement = link_call(apply, &rpc_agreement, &empty.base);
         if (agreement == NULL)
             return link_failure(apply, "report its configuration");

@@ -41,6 +41,11 @@ static size_t count_hosts(const struct plan_view *view, enum host_state state)
     return count;
 }
 
+bool plan_has_member(const struct plan_view *view)
+{
+    return count_hosts(view, HOST_MEMBER) > 0;
+}
+
 /* An empty host's own text tells the operator to run `synod apply`. */
 const char *plan_host_detail(const struct plan_host *host)
 {
@@ -185,7 +190,7 @@ enum plan_verb plan_cluster(const struct plan_view *view, enum record_state reco
     bool permitted = record == RECORD_NONE || record == RECORD_REQUESTED;
     if (clusters_differ(view, why))
         return PLAN_REFUSE;
-    if (count_hosts(view, HOST_MEMBER) > 0)
+    if (plan_has_member(view))
         return PLAN_NOTHING;
     if (empty < view->hosts_count) {
         bool begins =
@@ -253,7 +258,8 @@ static bool address_changed(const struct plan_view *view, struct text *why)
                        "  1. On its host, run: systemctl stop synod\n"
                        "  2. Run: synod member update %s --peer-urls %s\n"
                        "  3. Run this command again, with only that address changed.\n"
-                       "If the cluster cannot survive another failure, do step 2 first.",
+                       "If the cluster cannot survive another failure, do step 2 first. For "
+                       "members that already run at their new addresses, do only step 2.",
                        host->name, host->peer_url, member->label, member->peer_url, member->label,
                        host->peer_url);
             return true;

@@ -112,6 +112,8 @@ const struct plan_member *plan_member_of(const struct plan_view *view,
                                          const struct plan_host *host);
 const struct plan_host *plan_host_of(const struct plan_view *view,
                                      const struct plan_member *member);
+/* Does a listed host answer as a member? */
+bool plan_has_member(const struct plan_view *view);
 /* Is the host no member, and to be added? */
 bool plan_adds(const struct plan_view *view, const struct plan_host *host, enum plan_scope scope);
 

@@ -2,14 +2,18 @@
  * words that need no quoting in any shell. */
 #include "cli/deploy/apply/remote.h"
 
+#include "cli/deploy/apply/copies.h"
 #include "cli/deploy/apply/ssh.h"
 
 #include <ctype.h>
 #include <openssl/rand.h>
 #include <stdarg.h>
+#include <stdlib.h>
 
 #define SCRIPT_POSTPONED 3
-#define COPIES ".synod-apply" /* in the home directory */
+#define SCRIPT_UNANSWERED 4
+#define LOGIN_OUTPUT_MAX 65536 /* of the shell's start-up files */
+#define COPIES ".synod-apply"  /* in the home directory */
 #define AS_ROOT "[ \"$(id -u)\" = 0 ] && sudo= || sudo=sudo; "
 
 /* Copies that a killed run has left behind hold private keys. */
@@ -17,8 +21,24 @@
     "umask 077 && mkdir -p " COPIES " && find " COPIES " -mindepth 1 -maxdepth 1 -name \"$2.*\" "  \
     "-exec rm -rf {} + && mkdir \"$1\""
 #define REMOVE "rm -rf \"$1\"; rmdir " COPIES " 2>/dev/null; "
-/* A lost connection must not delete the files under a script that is still running. */
-#define INSTALL "trap : HUP INT; " AS_ROOT "(shift; $sudo sh \"$@\"); code=$?; " REMOVE "exit $code"
+/* `use NAME` opens a lock file that all users share, as descriptor 8. */
+#define LOCK_FILES                                                                                 \
+    "d=/dev/shm; [ -w $d ] || d=/tmp; "                                                            \
+    "use() { (umask 022; set -C; : >$d/$1) 2>/dev/null; command exec 8<$d/$1; }; "
+/* A lost connection must not delete the files under a script that is still running. The next run
+ * waits for that script. */
+#define INSTALL                                                                                    \
+    "trap : HUP INT; " AS_ROOT LOCK_FILES "use $2.script && flock -s 8; "                          \
+    "(shift 2; $sudo sh \"$@\") 8<&-; code=$?; " REMOVE "exit $code"
+/* The arguments are the lock's name, and the seconds to wait. */
+#define LOCK                                                                                       \
+    LOCK_FILES "state=free; take() { use $1 || return; flock -n 8; [ $? = 1 ] || return 0; "       \
+               "echo waiting for another synod apply to finish on $(uname -n) >&2; state=waited; " \
+               "flock -w $2 8 || state=$d/$1; }; "                                                 \
+               "take $1 $2; case $state in /*) ;; *) exec 7<&8; take $1.script $2 ;; esac; "       \
+               "exec 8<&-; echo; echo " LOCKED "$state; "                                          \
+               "head -c 1048576 /var/lib/synod-applied 2>/dev/null; " SSH_HOLD
+#define LOCKED "synod-lock="
 
 void remote_say(const struct apply *apply, const char *format, ...)
 {
@@ -60,6 +80,38 @@ static enum remote_result first_result(struct apply *apply, int status, const ch
     return status == 0 ? REMOTE_DONE : status == SSH_FAILED ? REMOTE_UNREACHABLE : REMOTE_FAILED;
 }
 
+static const char *lock_name(struct apply *apply, const char *host)
+{
+    struct arena *arena = &apply->arena;
+    const char *token = apply->description.recorded[RECORDED_TOKEN].text;
+    return arena_print(arena, "synod-apply-%s",
+                       short_hash(arena, arena_print(arena, "%s %s", token, host)));
+}
+
+enum round remote_lock(struct apply *apply, const char *host, const char **ret_record)
+{
+    size_t capacity = HISTORY_SIZE_MAX + LOGIN_OUTPUT_MAX;
+    struct text output = text_of(arena_alloc(&apply->round, capacity), capacity);
+    (void)ssh_hold(apply, host,
+                   arena_print(&apply->round, "sh -c '%s' sh %s %" PRIu64, LOCK,
+                               lock_name(apply, host), (apply->timeout_ms + 999) / 1000),
+                   &output);
+    text_cut(&apply->why, 0); /* the next command for this host reports a failure */
+    const char *state = strstr(output.data, "\n" LOCKED);
+    if (state == NULL)
+        return ROUND_OK;
+    state += strlen("\n" LOCKED);
+    int size = (int)strcspn(state, "\n");
+    *ret_record = state + size + (state[size] != '\0');
+    if (state[0] != '/')
+        return strncmp(state, "waited", 6) == 0 ? ROUND_PROGRESS : ROUND_OK;
+    text_print(&apply->why,
+               "another synod apply to finish on %s\nIf that run has lost its connection, and no "
+               "install is running there, delete %.*s on that host.",
+               host, size, state);
+    return ROUND_WAIT;
+}
+
 enum remote_result remote_check(struct apply *apply, const char *host)
 {
     return first_result(apply, ssh(apply, host, true, AS_ROOT "$sudo sh -c :", ""), host,
@@ -74,11 +126,14 @@ enum remote_result remote_install(struct apply *apply, const char *folder, const
     (void)RAND_bytes((unsigned char *)&unique, sizeof unique);
     const char *copy = arena_print(arena, COPIES "/%s.%" PRIx64, plain(folder), unique);
     const char *file_copy = arena_print(arena, "%s/backup.db", copy);
-    const char *words = arena_print(arena, "%s %s/folder/install", copy, copy);
+    const char *words =
+        arena_print(arena, "%s %s %s/folder/install", copy, lock_name(apply, host), copy);
     for (size_t i = 0; arguments[i] != NULL; i++)
         words =
             arena_print(arena, "%s %s", words,
                         strcmp(arguments[i], REMOTE_FILE) == 0 ? file_copy : plain(arguments[i]));
+    if (strcmp(folder, ARCHIVER_NAME) != 0 && !copies_write_folder(apply, folder))
+        return REMOTE_FAILED;
     enum remote_result result = first_result(
         apply, ssh(apply, host, false, PREPARE, arena_print(arena, "%s %s", copy, folder)), host,
         "create ~/" COPIES);
@@ -95,8 +150,8 @@ enum remote_result remote_install(struct apply *apply, const char *folder, const
         return REMOTE_FAILED;
     }
     int status = ssh(apply, host, true, INSTALL, words);
-    if (status == SCRIPT_POSTPONED)
-        return REMOTE_POSTPONED;
+    if (status == SCRIPT_POSTPONED || status == SCRIPT_UNANSWERED)
+        return status == SCRIPT_POSTPONED ? REMOTE_POSTPONED : REMOTE_UNANSWERED;
     if (status == SSH_FAILED)
         text_print(&apply->why, "the connection to %s was lost while the script of %s ran.", host,
                    folder);

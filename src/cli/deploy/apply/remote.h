@@ -9,12 +9,17 @@ enum remote_result {
     REMOTE_UNREACHABLE, /* ssh could not log in, so nothing has run */
     REMOTE_POSTPONED,   /* the files are installed, but the quorum needs the member, so it was not
                            restarted */
+    REMOTE_UNANSWERED,  /* likewise, but the script got no answer whether the member may stop */
     REMOTE_FAILED,      /* the script has failed, or its result is unknown */
 };
 
 /* As an argument of the script: the path of the copy of `file` on the host. */
 #define REMOTE_FILE "@file"
 
+/* Logs in, and keeps other runs off this host until this one ends. It must be the first call for a
+ * member's host. Sets *ret_record to the host's copy (history.h), unless ssh fails.
+ * ROUND_PROGRESS: it has waited for another run. ROUND_WAIT: that has timed out; see `why`. */
+enum round remote_lock(struct apply *apply, const char *host, const char **ret_record);
 /* Can ssh log in there, and run a command as root? It changes nothing. */
 enum remote_result remote_check(struct apply *apply, const char *host);
 /* Copies DIR/FOLDER, and `file` unless it is NULL, runs the script as root, and deletes the copies.

@@ -10,6 +10,8 @@
 #include "cli/deploy/apply/restore.h"
 
 #include "cli/backup/backup.h"
+#include "cli/deploy/apply/checkout.h"
+#include "cli/deploy/apply/copies.h"
 #include "cli/deploy/apply/remote.h"
 #include "cli/deploy/apply/rollout.h"
 #include "cli/deploy/apply/ssh.h"
@@ -178,6 +180,7 @@ static bool survey(struct restore *r)
             know(r, status->header->revision);
         r->had_quorum = members_read(apply) == ROUND_OK;
         asked = true;
+        (void)copies_read_members(apply);
     }
     link_close(apply);
     text_cut(&apply->why, 0);
@@ -193,6 +196,16 @@ static bool choose_revision(struct restore *r)
     if (r->found.revision + r->request->bump > r->revision)
         r->revision = r->found.revision + r->request->bump;
     return true;
+}
+
+static bool lock_hosts(struct restore *r)
+{
+    struct apply *apply = r->apply;
+    if (apply->dry_run || copies_read_hosts(apply, present(r)) != ROUND_WAIT)
+        return true;
+    const char *other = arena_print(&apply->arena, "%s", apply->why.data);
+    text_cut(&apply->why, 0);
+    return text_fail(&apply->why, "timed out waiting for %s", other);
 }
 
 static bool check_hosts(struct restore *r)
@@ -246,15 +259,12 @@ static void show_plan(const struct restore *r)
 
 static bool confirm(const struct restore *r)
 {
-    char answer[16] = "";
-    if (r->request->confirmed)
+    if (r->apply->unattended)
         return true;
     if (isatty(STDIN_FILENO) != 1)
         return text_fail(&r->apply->why,
                          "cannot ask for confirmation without a terminal: add --yes.");
-    fputs("Type yes to continue: ", stderr);
-    return (fgets(answer, sizeof answer, stdin) != NULL && strcmp(answer, "yes\n") == 0) ||
-           text_fail(&r->apply->why, "the restore was not confirmed.");
+    return report_confirmed() || text_fail(&r->apply->why, "the restore was not confirmed.");
 }
 
 static bool prepare(struct restore *r)
@@ -265,13 +275,14 @@ static bool prepare(struct restore *r)
                          apply->description.path);
     struct plan_view *before = arena_alloc(&apply->arena, sizeof *before);
     *before = apply->view; /* later rounds must not remember the old cluster */
-    bool good = verify(r) && read_record(r) && survey(r) && choose_revision(r) && check_hosts(r);
+    bool good = verify(r) && read_record(r) && lock_hosts(r) && survey(r) && choose_revision(r) &&
+                check_hosts(r);
     apply->view = *before;
-    if (!good)
+    if (!good || !checkout_allows(apply))
         return false;
     show_plan(r);
     return apply->dry_run ||
-           (confirm(r) &&
+           (confirm(r) && checkout_record(apply) &&
             record_append(apply, RECORD_KIND, arena_print(&apply->arena, "%" PRId64, r->revision)));
 }
 
@@ -349,7 +360,7 @@ static bool end_unfinished(struct apply *apply)
 
 enum exit_code rollout_unless_restoring(struct apply *apply)
 {
-    if (unfinished(apply) != NULL && !apply->overwrite && !apply->force) {
+    if (unfinished(apply) != NULL && !apply->overwrite) {
         text_add(&apply->why,
                  "a restore was interrupted, and some hosts may still have the old data, so "
                  "nothing was changed.\nRun it again with --restore. To start the hosts as they "
@@ -375,7 +386,9 @@ static bool restore_all(const struct restore *r)
         names(r, r->request->gone, ","),
         NULL};
     const char *revision = arena_print(&apply->arena, "%" PRId64, r->revision);
-    member_set restored = record_append(apply, "restoring", revision)
+    apply->gone = r->request->gone;
+    apply->checkout.is_restored = true;
+    member_set restored = checkout_record(apply) && record_append(apply, "restoring", revision)
                               ? on_hosts(r, present(r), "Restoring", arguments, r->request->file)
                               : 0;
     if (restored == present(r))
@@ -407,7 +420,6 @@ bool restore_run(struct apply *apply, const struct restore_request *request, int
         lines_add(&apply->arena, &apply->installed, name);
         (void)unlink(arena_print(&apply->arena, "%s/%s/" UNREPORTED, apply->directory, name));
     }
-    apply->gone = request->gone;
     *ret_revision = r.revision;
     link_close(apply);
     return true;

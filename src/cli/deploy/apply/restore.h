@@ -8,7 +8,6 @@ struct restore_request {
     const char *file;
     int64_t bump;    /* 0: not given */
     member_set gone; /* by index in the description */
-    bool confirmed;
 };
 
 /* Stops, restores and starts all members that are not gone. In a dry run, it only prints the plan.

@@ -8,6 +8,8 @@
  */
 #include "cli/deploy/apply/rollout.h"
 
+#include "cli/deploy/apply/checkout.h"
+#include "cli/deploy/apply/copies.h"
 #include "cli/deploy/apply/remote.h"
 #include "cli/deploy/apply/ssh.h"
 #include "cli/deploy/apply/verify.h"
@@ -20,55 +22,108 @@ struct rollout {
     member_set done;         /* installed, or skipped */
     const char *stamps;      /* for --known-stamps */
     const char *unreachable; /* the hosts that were skipped */
-    const char *postponed;   /* the members whose restart must wait */
+    const char *postponed;   /* a line for each member whose restart must wait */
     size_t visited;
     size_t total;
 };
 
-static bool any_member(const struct plan_view *view)
-{
-    bool found = false;
-    for (size_t i = 0; i < view->hosts_count; i++)
-        found |= view->hosts[i].state == HOST_MEMBER;
-    return found;
-}
-
 static const char *known_stamps(struct apply *apply)
 {
     uint64_t cluster_id;
-    const struct lines stamps = record_lines(apply, "stamp");
+    const struct lines *stamps = &apply->checkout.stamps;
     const char *list = "none";
     if (apply->overwrite)
         return "any";
-    if (record_read(apply, &cluster_id) != RECORD_CLUSTER && !any_member(&apply->view))
+    if (record_read(apply, &cluster_id) != RECORD_CLUSTER && !plan_has_member(&apply->view))
         return "any"; /* stamps are recorded only once the cluster exists */
-    for (size_t i = 0, used = 0; i < stamps.count; i++) {
-        const char *stamp = stamps.of[i];
-        if (stamp[0] != '\0' && stamp[strspn(stamp, "0123456789abcdef")] == '\0')
-            list = used++ == 0 ? stamp : arena_print(&apply->arena, "%s,%s", list, stamp);
-    }
+    for (size_t i = 0; i < stamps->count; i++)
+        list = i == 0 ? stamps->of[i] : arena_print(&apply->arena, "%s,%s", list, stamps->of[i]);
     return list;
 }
 
-/* False: the run must end; `why` has the reason. */
-static bool install(struct rollout *rollout, const char *folder, const char *host, const char *flag,
-                    const char *effect)
+static const struct plan_member *member_of(const struct apply *apply, size_t index)
+{
+    return apply->has_quorum ? plan_member_of(&apply->view, &apply->view.hosts[index]) : NULL;
+}
+
+/* Two runs cannot both have locked most members' hosts. */
+static bool excludes_other_runs(struct apply *apply)
+{
+    size_t locked = 0;
+    for (size_t i = 0; i < apply->description.members_count; i++)
+        locked +=
+            member_of(apply, i) != NULL && ssh_holds(apply, apply->description.members[i].host);
+    return !apply->has_quorum || apply->view.members_count <= 2 ||
+           locked > apply->view.members_count / 2;
+}
+
+/* `answer` is for --may-stop. It and `flag` may be NULL. */
+static enum remote_result run_script(struct rollout *rollout, const char *folder, const char *host,
+                                     const char *flag, const char *answer)
 {
     struct apply *apply = rollout->apply;
-    const char *arguments[5] = {NULL};
+    const char *arguments[8] = {NULL};
     size_t count = 0;
+    if (apply->force)
+        arguments[count++] = "--force";
+    else if (apply->root_refused)
+        arguments[count++] = "--keep-root-hash";
+    if (flag != NULL)
+        arguments[count++] = flag;
+    if (answer != NULL) {
+        arguments[count++] = "--may-stop";
+        arguments[count++] = answer;
+    }
+    arguments[count++] = "--known-stamps";
+    arguments[count] = rollout->stamps;
+    return remote_install(apply, folder, host, arguments, NULL);
+}
+
+static enum remote_result run_member_script(struct rollout *rollout, size_t index)
+{
+    struct apply *apply = rollout->apply;
+    const struct described_member *described = &apply->description.members[index];
+    const char *flag = checkout_is_gone(apply, index)    ? "--new-member"
+                       : !apply->has_quorum              ? NULL
+                       : member_of(apply, index) != NULL ? "--new-peer-url"
+                                                         : "--new-member";
+    bool alone = excludes_other_runs(apply);
+    const char *cause = alone ? "the quorum needs it; `synod status` shows what to repair"
+                              : "ssh reaches too few of the members' hosts to rule out another run";
+    enum remote_result result =
+        run_script(rollout, described->name, described->host, flag, alone ? NULL : "no");
+    if (result == REMOTE_UNANSWERED && verify_may_stop(apply, index)) {
+        result = run_script(rollout, described->name, described->host, flag, "yes");
+    } else if (result == REMOTE_UNANSWERED) {
+        cause = arena_print(&apply->arena,
+                            "the cluster does not confirm that it can spare it (%s); to accept an "
+                            "outage, add --force",
+                            apply->why.data);
+        text_cut(&apply->why, 0);
+        result = REMOTE_POSTPONED;
+    }
+    if (result == REMOTE_POSTPONED)
+        rollout->postponed = arena_print(&apply->arena, "%s%s was not restarted, because %s.\n",
+                                         rollout->postponed, described->name, cause);
+    return result;
+}
+
+/* False in a dry run, which does no more. */
+static bool announce(struct rollout *rollout, const char *folder, const char *host,
+                     const char *effect)
+{
+    const struct apply *apply = rollout->apply;
     remote_say(apply, "[%zu/%zu] %s %s on %s%s", ++rollout->visited, rollout->total,
                apply->dry_run ? "would install" : "installing", folder, host,
                apply->dry_run ? effect : "");
-    if (apply->dry_run)
-        return true;
-    if (apply->force)
-        arguments[count++] = "--force";
-    if (flag != NULL)
-        arguments[count++] = flag;
-    arguments[count++] = "--known-stamps";
-    arguments[count] = rollout->stamps;
-    enum remote_result result = remote_install(apply, folder, host, arguments, NULL);
+    return !apply->dry_run;
+}
+
+/* False: the run must end; `why` has the reason. */
+static bool note_result(struct rollout *rollout, const char *folder, const char *host,
+                        enum remote_result result)
+{
+    struct apply *apply = rollout->apply;
     if (result == REMOTE_FAILED)
         return text_fail(
             &apply->why,
@@ -82,10 +137,8 @@ static bool install(struct rollout *rollout, const char *folder, const char *hos
         return true;
     }
     apply->sent = true;
-    if (result == REMOTE_POSTPONED) { /* the other hosts may need certificates before it can stop */
-        rollout->postponed = arena_print(&apply->arena, "%s %s", rollout->postponed, folder);
+    if (result != REMOTE_DONE) /* the other hosts may need certificates before it can stop */
         return true;
-    }
     lines_add(&apply->arena, &apply->installed, folder);
     (void)unlink(arena_print(&apply->arena, "%s/%s/" UNREPORTED, apply->directory, folder));
     return true;
@@ -96,11 +149,6 @@ enum turn {
     TURN_FOLLOWER,
     TURN_LEADER,
 };
-
-static const struct plan_member *member_of(const struct apply *apply, size_t index)
-{
-    return apply->has_quorum ? plan_member_of(&apply->view, &apply->view.hosts[index]) : NULL;
-}
 
 static enum turn turn_of(const struct apply *apply, size_t index)
 {
@@ -121,73 +169,79 @@ static const char *effect_on(struct apply *apply, const struct plan_host *host)
                : ", which has these settings";
 }
 
-static bool install_members(struct rollout *rollout, enum turn last)
+static bool install_member(struct rollout *rollout, size_t index)
 {
     struct apply *apply = rollout->apply;
+    const char *name = apply->description.members[index].name;
+    const char *host = apply->description.members[index].host;
+    if (!announce(rollout, name, host, effect_on(apply, &apply->view.hosts[index])))
+        return true;
+    bool took_writes = !apply->force && verify_takes_writes(apply, index);
+    return note_result(rollout, name, host, run_member_script(rollout, index)) &&
+           (apply->force || !lines_have(&apply->installed, name) ||
+            verify_install(apply, index, took_writes));
+}
+
+static bool install_members(struct rollout *rollout, enum turn last)
+{
     for (enum turn turn = TURN_STOPPED; turn <= last; turn++) {
-        for (size_t i = 0; i < apply->description.members_count; i++) {
-            const struct described_member *described = &apply->description.members[i];
-            if ((rollout->done >> i & 1) != 0 || turn_of(apply, i) != turn)
+        for (size_t i = 0; i < rollout->apply->description.members_count; i++) {
+            if ((rollout->done >> i & 1) != 0 || turn_of(rollout->apply, i) != turn)
                 continue;
-            const char *flag = !apply->has_quorum            ? NULL
-                               : member_of(apply, i) != NULL ? "--new-peer-url"
-                                                             : "--new-member";
             rollout->done |= (member_set)1 << i;
-            bool checks = !apply->force && !apply->dry_run;
-            bool took_writes = checks && verify_takes_writes(apply, i);
-            if (!install(rollout, described->name, described->host, flag,
-                         effect_on(apply, &apply->view.hosts[i])))
-                return false;
-            if (checks && lines_have(&apply->installed, described->name) &&
-                !verify_install(apply, i, took_writes))
+            if (!install_member(rollout, i))
                 return false;
         }
     }
     return true;
 }
 
-/* The scripts check this too, but only after the rounds have changed members and users. */
-static bool is_current(struct apply *apply)
+/* A host that was removed must not be started, because an empty one that answers would be added. */
+static member_set removed_hosts(const struct apply *apply)
 {
-    const struct plan_view *view = &apply->view;
-    const struct lines stamps = record_lines(apply, "stamp");
-    const char *own = description_stamp(&apply->description, &apply->arena);
-    const char *unknown = NULL;
-    for (size_t i = 0; i < view->hosts_count; i++) {
-        const struct plan_host *host = &view->hosts[i];
-        if (host->state == HOST_MEMBER && host->stamp[0] != '\0' && strcmp(host->stamp, own) != 0 &&
-            !lines_have(&stamps, host->stamp))
-            unknown = arena_print(&apply->arena,
-                                  "%s runs with settings that this directory has never applied",
-                                  host->name);
-    }
-    for (size_t i = 0; apply->has_quorum && i < view->members_count; i++) {
-        const struct plan_member *member = &view->members[i];
-        if (plan_host_of(view, member) == NULL && record_lacks_member(apply, member->peer_url))
-            unknown =
-                arena_print(&apply->arena,
-                            "the cluster has the member %s, which this directory has never listed",
-                            member->label);
-    }
-    return unknown == NULL || apply->overwrite || apply->force ||
-           text_fail(&apply->why,
-                     "%s, so nothing was changed.\nIf another copy is newer, update this one (git "
-                     "pull). Otherwise add --overwrite.",
-                     unknown);
+    member_set removed = 0;
+    for (size_t i = 0; i < apply->description.members_count; i++)
+        removed |= (member_set)(apply->has_quorum && member_of(apply, i) == NULL &&
+                                !plan_adds(&apply->view, &apply->view.hosts[i], apply->scope))
+                   << i;
+    return removed;
 }
 
-/* A host that was removed must not be started, because an empty one that answers would be added. */
+/* Hosts that a restore has left out could form the old cluster again. */
 static void choose_hosts(struct rollout *rollout)
 {
-    const struct apply *apply = rollout->apply;
+    struct apply *apply = rollout->apply;
+    rollout->done |= removed_hosts(apply);
     for (size_t i = 0; i < apply->description.members_count; i++) {
-        if (apply->has_quorum && member_of(apply, i) == NULL &&
-            !plan_adds(&apply->view, &apply->view.hosts[i], apply->scope))
+        if ((rollout->done >> i & 1) == 0 && checkout_is_gone(apply, i) &&
+            !checkout_trusts_quorum(apply)) {
             rollout->done |= (member_set)1 << i;
+            lines_add(&apply->arena, &apply->next,
+                      arena_print(&apply->arena,
+                                  "%s was not installed, because a restore has left it out. Stop "
+                                  "it, and empty its data directory. Then --ssh --prune adds it "
+                                  "again.",
+                                  apply->view.hosts[i].name));
+        }
         rollout->total += (rollout->done >> i & 1) == 0;
     }
     rollout->total +=
         apply->description.archive_host.text != NULL && apply->description.archive.text != NULL;
+}
+
+/* Takes the hosts' locks, and checks the checkout. ROUND_WAIT: it has timed out. */
+static enum round begin(struct apply *apply)
+{
+    if (!rounds_observe(apply))
+        return ROUND_FAILED;
+    if (apply->checkout.is_allowed) /* by the restore */
+        return ROUND_OK;
+    enum round round = apply->dry_run ? ROUND_OK : copies_read_hosts(apply, ~removed_hosts(apply));
+    if (round == ROUND_WAIT || (round == ROUND_PROGRESS && !rounds_observe(apply)))
+        return round == ROUND_WAIT ? ROUND_WAIT : ROUND_FAILED;
+    if (apply->has_quorum)
+        (void)copies_read_members(apply); /* the hosts have copies too */
+    return checkout_allows(apply) ? ROUND_OK : ROUND_FAILED;
 }
 
 /* The record is only a reminder, so a checkout that cannot be written is no obstacle. */
@@ -222,7 +276,9 @@ static bool install_archiver(struct rollout *rollout)
                          "outdated, update them. To set this password, add --set-passwords.",
                          apply->directory);
     if (host != NULL) {
-        if (!install(rollout, ARCHIVER_NAME, host, NULL, ""))
+        if (announce(rollout, ARCHIVER_NAME, host, "") &&
+            !note_result(rollout, ARCHIVER_NAME, host,
+                         run_script(rollout, ARCHIVER_NAME, host, NULL, NULL)))
             return false;
         note_archiver(apply, host);
         return true;
@@ -253,11 +309,7 @@ static enum exit_code fail_incomplete(const struct rollout *rollout)
                        ? "If a member's host is lost, delete it from " DESCRIPTION_FILE
                          ", and add --prune.\n"
                        : "");
-    if (rollout->postponed[0] != '\0')
-        text_print(why,
-                   "not restarted, because the quorum needs them:%s.\n`synod status` shows what to "
-                   "repair.\n",
-                   rollout->postponed);
+    text_add(why, rollout->postponed);
     text_add(why, "To finish, run `synod apply` with --ssh again.");
     return rounds_fail(rollout->apply, false);
 }
@@ -279,17 +331,18 @@ static enum exit_code preview(struct rollout *rollout)
 enum exit_code rollout_run(struct apply *apply, member_set done)
 {
     struct rollout rollout = {apply, done, .unreachable = "", .postponed = ""};
-    if (!rounds_observe(apply) || !is_current(apply))
-        return rounds_fail(apply, false);
+    enum round round = begin(apply);
+    if (round != ROUND_OK)
+        return rounds_fail(apply, round == ROUND_WAIT);
     choose_hosts(&rollout);
     if (apply->dry_run)
         return preview(&rollout);
     rollout.stamps = known_stamps(apply);
-    if (!record_stamp(apply) ||
+    if (!record_stamp(apply) || !checkout_record(apply) ||
         !install_members(&rollout, apply->has_quorum ? TURN_STOPPED : TURN_LEADER))
         return rounds_fail(apply, false);
     hosts_ask(apply);
-    if (rollout.unreachable[0] != '\0' && !any_member(&apply->view))
+    if (rollout.unreachable[0] != '\0' && !plan_has_member(&apply->view))
         return fail_incomplete(&rollout);
     enum exit_code code = rounds_run(apply);
     if (code != EXIT_CODE_OK)

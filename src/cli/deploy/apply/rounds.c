@@ -1,5 +1,5 @@
 /* The rounds of `synod apply`, and how a run ends (apply.h). */
-#include "cli/deploy/apply/apply.h"
+#include "cli/deploy/apply/checkout.h"
 
 #define POLL_MS 100
 #define QUIET_MS 2000 /* a shorter wait is not announced */
@@ -100,8 +100,10 @@ static enum round reconcile(struct apply *apply)
     if (round != ROUND_OK)
         return round;
     struct plan_step step = plan_members(&apply->view, apply->scope, &apply->why);
-    if (step.verb == PLAN_REFUSE)
-        return ROUND_FAILED;
+    round = checkout_round(apply, apply->changes_count > 0 || step.verb != PLAN_NOTHING,
+                           step.verb != PLAN_REFUSE);
+    if (round != ROUND_OK || step.verb == PLAN_REFUSE)
+        return round != ROUND_OK ? round : ROUND_FAILED;
     members_note(apply);
     drift_note(apply);
     if (!apply->shown)
@@ -177,7 +179,7 @@ bool rounds_observe(struct apply *apply)
 
 /* --- The run ---------------------------------------------------------------------------------- */
 
-static uint64_t now_ms(void)
+uint64_t now_ms(void)
 {
     return uv_hrtime() / MILLISECOND;
 }

@@ -2,8 +2,8 @@
  * One ssh connection to each host (ssh.h), so that a password or a key's touch is needed once, and
  * a firewall's rate limit is not reached.
  *
- * The control master runs a command that reads a pipe from this process. So it ends with this
- * process, even after a kill. Without a master, each command makes its own connection.
+ * The first session runs a command that reads a pipe from this process. So it ends with this
+ * process, even after a kill. It is also the control master, unless the operator has one.
  *
  * No local shell is involved, and "--" precedes every host and path.
  */
@@ -18,8 +18,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#define HOLD "sh -c 'echo; exec cat'" /* the line shows that the login has succeeded */
-#define OUTPUT_MAX 16384              /* of which the start is kept */
+#define HOLDS "\nsynod-holds\n" /* what SSH_HOLD prints */
+#define OUTPUT_MAX 16384        /* of which the start is kept */
 #define OPTIONS_MAX 4
 #define WORDS_MAX (2 * OPTIONS_MAX + 12)
 #define INHERIT (-1)
@@ -32,10 +32,11 @@ struct ssh_host {
     size_t options_count;
     bool may_have_master; /* the configuration names a ControlPath */
     bool connected;
+    bool failed;
     const char *reason;
     const char *folder; /* of this run's control socket; NULL: none */
     const char *socket;
-    pid_t master; /* 0: none */
+    pid_t master; /* the first session; 0: none */
     int hold;     /* its standard input */
     int messages; /* its standard error */
 };
@@ -107,7 +108,7 @@ static bool read_more(int file, struct text *kept, FILE *echo)
     ssize_t size = read(file, buffer, sizeof buffer);
     if (size <= 0)
         return size < 0 && errno == EINTR;
-    text_print(kept, "%.*s", (int)size, buffer);
+    text_bytes(kept, bytes_of(buffer, (size_t)size));
     if (echo != NULL)
         fwrite(buffer, 1, (size_t)size, echo);
     return true;
@@ -171,19 +172,30 @@ static void relay(const struct ssh_host *host, struct text *kept)
         continue;
 }
 
-/* True once the master's command has printed. False: the master has ended. */
-static bool await_login(const struct ssh_host *host, int output, struct text *messages)
+static bool cut_end(struct text *text, const char *end)
 {
-    struct pollfd files[] = {{output, POLLIN, 0}, {host->messages, POLLIN, 0}};
-    char first[4];
-    struct text printed = text_of(first, sizeof first);
-    while (files[0].revents == 0) {
-        if (poll(files, COUNT_OF(files), -1) > 0 && files[1].revents != 0 &&
-            !read_more(host->messages, messages, stderr))
+    size_t size = strlen(end);
+    bool found = text->size >= size && memcmp(text->data + text->size - size, end, size) == 0;
+    if (found)
+        text_cut(text, text->size - size);
+    return found;
+}
+
+/* True once the command has reached SSH_HOLD. False: it has ended. */
+static bool await_login(const struct ssh_host *host, int file, struct text *output,
+                        struct text *messages)
+{
+    struct pollfd files[] = {{file, POLLIN, 0}, {host->messages, POLLIN, 0}};
+    bool open = true;
+    while (open && !output->truncated && !cut_end(output, HOLDS)) {
+        if (poll(files, COUNT_OF(files), -1) <= 0)
+            continue;
+        if (files[1].revents != 0 && !read_more(host->messages, messages, stderr))
             files[1].fd = -1;
+        open = files[0].revents == 0 || read_more(file, output, NULL);
     }
     relay(host, messages);
-    return read_more(output, &printed, NULL);
+    return open;
 }
 
 static const char *last_line(struct apply *apply, const struct text *text)
@@ -202,62 +214,89 @@ static int end_master(struct ssh_host *host)
     close(host->hold);
     int status = finish(host->master);
     close(host->messages);
-    (void)unlink(host->socket);
-    (void)rmdir(host->folder);
+    if (host->folder != NULL) {
+        (void)unlink(host->socket);
+        (void)rmdir(host->folder);
+    }
     host->master = 0;
     return status;
 }
 
-static int start_master(struct apply *apply, struct ssh_host *host)
+/* NULL: there is no folder for the socket. */
+static const char *create_socket_option(struct apply *apply, struct ssh_host *host)
 {
     char folder[] = "/tmp/synod-ssh-XXXXXX"; /* TMPDIR can be too long for a socket */
+    if (mkdtemp(folder) == NULL)
+        return NULL;
+    host->folder = arena_print(&apply->arena, "%s", folder);
+    host->socket = arena_print(&apply->arena, "%s/socket", folder);
+    return arena_print(&apply->arena, "ControlPath=%s", host->socket);
+}
+
+/* `path` is the option for this run's socket, or NULL. */
+static int start_master(struct apply *apply, struct ssh_host *host, const char *path,
+                        const char *line, struct text *printed)
+{
+    const char *const as_master[] = {
+        "-T", "-o",       path, "-o", "ControlMaster=yes", "-o", "ControlPersist=no",
+        "--", host->name, line, NULL};
+    const char *const as_client[] = {"-T", "--", host->name, line, NULL};
     char buffer[OUTPUT_MAX];
     struct text messages = text_of(buffer, sizeof buffer);
     int input[2];
     int output[2];
     int errors[2];
-    if (mkdtemp(folder) == NULL)
-        return 0;
-    host->folder = arena_print(&apply->arena, "%s", folder);
-    host->socket = arena_print(&apply->arena, "%s/socket", folder);
-    const char *path = arena_print(&apply->arena, "ControlPath=%s", host->socket);
     open_pipe(input);
     open_pipe(output);
     open_pipe(errors);
-    host->master =
-        start_for(apply, host, "ssh",
-                  (const char *const[]){"-T", "-o", path, "-o", "ControlMaster=yes", "-o",
-                                        "ControlPersist=no", "--", host->name, HOLD, NULL},
-                  (const int[]){input[0], output[1], errors[1]});
+    host->master = start_for(apply, host, "ssh", path != NULL ? as_master : as_client,
+                             (const int[]){input[0], output[1], errors[1]});
     host->hold = input[1];
     host->messages = errors[0];
     close(input[0]);
     close(output[1]);
     close(errors[1]);
-    bool logged_in = await_login(host, output[0], &messages);
+    bool logged_in = await_login(host, output[0], printed, &messages);
     close(output[0]);
-    if (logged_in) {
+    if (logged_in && path != NULL) {
         host->options[host->options_count++] = path;
         host->options[host->options_count++] = "ControlMaster=no";
-        return 0;
     }
+    if (logged_in)
+        return 0;
     host->reason = last_line(apply, &messages);
     int status = end_master(host);
     return status == SSH_FAILED || status < 0 ? status : 0;
 }
 
-int ssh_connect(struct apply *apply, const char *name)
+int ssh_hold(struct apply *apply, const char *name, const char *line, struct text *output)
 {
     const char *const check[] = {"ssh", "-O", "check", "--", name, NULL};
     struct ssh_host *host = host_of(apply, name);
-    if (host->connected)
-        return 0;
+    if (host->connected || host->failed)
+        return host->connected ? 0 : SSH_FAILED;
     /* The operator may have logged in beforehand. */
     bool shared = host->may_have_master &&
                   finish(start(apply, check, (const int[]){NOTHING, NOTHING, NOTHING})) == 0;
-    int status = shared ? 0 : start_master(apply, host);
+    int status =
+        start_master(apply, host, shared ? NULL : create_socket_option(apply, host), line, output);
     host->connected = status == 0;
+    host->failed = status == SSH_FAILED;
     return status;
+}
+
+int ssh_connect(struct apply *apply, const char *host)
+{
+    char buffer[OUTPUT_MAX];
+    struct text ignored = text_of(buffer, sizeof buffer);
+    return ssh_hold(apply, host, "sh -c '" SSH_HOLD "'", &ignored);
+}
+
+bool ssh_holds(struct apply *apply, const char *name)
+{
+    const struct ssh_host *host = host_of(apply, name);
+    struct pollfd reader = {host->hold, 0, 0};
+    return host->master != 0 && poll(&reader, 1, 0) == 0;
 }
 
 const char *ssh_reason(struct apply *apply, const char *host)

@@ -5,14 +5,20 @@
 
 #define ANSWER_TRIES 20
 #define PAUSE_MS 500
+#define SPARE_WAIT_MS 10000 /* as in the script */
 #define PROBE_KEY "synod-apply-probe"
 
-static uint64_t now_ms(void)
-{
-    return uv_hrtime() / MILLISECOND;
-}
-
 /* --- An install ------------------------------------------------------------------------------- */
+
+bool verify_may_stop(struct apply *apply, size_t index)
+{
+    for (uint64_t deadline_ms = now_ms() + SPARE_WAIT_MS;; uv_sleep(PAUSE_MS)) {
+        text_cut(&apply->why, 0);
+        bool spare = hosts_can_spare(apply, index);
+        if (spare || now_ms() >= deadline_ms)
+            return spare;
+    }
+}
 
 /* The condition never holds. The transaction still needs space, and goes through the log. */
 static enum round try_write(struct apply *apply, size_t index)

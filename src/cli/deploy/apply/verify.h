@@ -4,6 +4,8 @@
 
 #include "cli/deploy/apply/apply.h"
 
+/* Waits briefly until the cluster can spare this member. False: `why` gets the reason. */
+bool verify_may_stop(struct apply *apply, size_t index);
 /* Does the cluster take a write through this listed host now? It changes no key and no revision. */
 bool verify_takes_writes(struct apply *apply, size_t index);
 /* After an install, a member that answered must still answer, and one that took writes must still

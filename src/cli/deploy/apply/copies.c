@@ -1,0 +1,141 @@
+/* Exchanges the record with members and hosts (copies.h). */
+#include "cli/deploy/apply/copies.h"
+
+#include "cli/deploy/apply/remote.h"
+#include "cli/deploy/init.h"
+
+#include "synod.pb-c.h"
+
+static const struct rpc_method rpc_applied = {"/synod.Cluster/Applied",
+                                              &synod__applied_record__descriptor, NULL};
+
+static const char *cluster_of(struct apply *apply)
+{
+    return short_hash(&apply->arena, apply->description.recorded[RECORDED_TOKEN].text);
+}
+
+void copies_adopt(struct apply *apply, const struct history *history)
+{
+    struct copies *copies = &apply->copies;
+    struct history own = *history;
+    own.cluster = cluster_of(apply);
+    copies->text = history_format(&own, &apply->arena);
+    bool parsed = history_parse(bytes_text(copies->text), &apply->arena, &copies->history);
+    ensure(parsed);
+    copies->shared = 0;
+}
+
+/* A copy that is damaged, is another cluster's, or has another entry with the same number, can only
+ * be replaced by a higher number. */
+static void consider(struct apply *apply, struct bytes text, const char *keeper)
+{
+    struct copies *copies = &apply->copies;
+    const struct history_entry *newest = history_newest(&copies->history);
+    uint64_t number = history_number(text);
+    struct history found;
+    bool parsed = history_parse(text, &apply->round, &found);
+    bool own = parsed && strcmp(found.cluster, cluster_of(apply)) == 0;
+    copies->is_kept = true;
+    if (text.size > 0 && !parsed)
+        print_safely(stderr, "synod apply: warning: ignoring the damaged record of %s\n", keeper);
+    if (own && number > newest->number)
+        copies_adopt(apply, &found);
+    else if (!own ||
+             (number == newest->number && strcmp(history_newest(&found)->hash, newest->hash) != 0))
+        copies->taken = max_u64(copies->taken, number);
+}
+
+/* --- Members ---------------------------------------------------------------------------------- */
+
+/* Sets *ret_kept to what the member keeps afterwards. */
+static int exchange(struct apply *apply, size_t index, const char *offered, struct bytes *ret_kept)
+{
+    Synod__AppliedRecord request = SYNOD__APPLIED_RECORD__INIT;
+    request.text = pb_bytes(bytes_text(offered));
+    struct target *target = targets_call(&apply->session, &rpc_applied, &request.base,
+                                         ASK_TIMEOUT_MS, &apply->endpoints[index], 1);
+    const Synod__AppliedRecord *response = (const void *)target->rpc.response;
+    int code = target->rpc.status.code;
+    *ret_kept =
+        bytes_text(response != NULL ? arena_string(&apply->round, bytes_pb(response->text)) : "");
+    targets_free(&apply->session, target, 1);
+    return code;
+}
+
+enum round copies_read_members(struct apply *apply)
+{
+    bool answered = false;
+    for (size_t i = 0; i < apply->view.hosts_count; i++) {
+        struct bytes kept;
+        int code = apply->usable[i] ? exchange(apply, i, "", &kept) : GRPC_UNAVAILABLE;
+        answered |= code == GRPC_OK || code == GRPC_UNIMPLEMENTED;
+        if (code == GRPC_OK)
+            consider(apply, kept, apply->view.hosts[i].name);
+    }
+    return answered ? ROUND_OK : ROUND_WAIT;
+}
+
+bool copies_share(struct apply *apply)
+{
+    struct copies *copies = &apply->copies;
+    const struct history_entry *newest = history_newest(&copies->history);
+    for (size_t i = 0; i < apply->view.hosts_count; i++) {
+        struct bytes kept;
+        struct history theirs;
+        if (copies->text == NULL || !apply->usable[i] || (copies->shared >> i & 1) != 0)
+            continue;
+        int code = exchange(apply, i, copies->text, &kept);
+        copies->shared |= (member_set)(code == GRPC_OK || code == GRPC_UNIMPLEMENTED) << i;
+        if (history_parse(kept, &apply->round, &theirs) &&
+            strcmp(history_newest(&theirs)->hash, newest->hash) != 0) {
+            text_cut(&apply->why, 0);
+            return text_fail(&apply->why,
+                             "%s knows another description, which was applied at %s.\nUpdate this "
+                             "checkout (git pull), and run this command again.",
+                             apply->view.hosts[i].name,
+                             history_time(history_newest(&theirs), &apply->round));
+        }
+    }
+    return true;
+}
+
+/* --- Hosts ------------------------------------------------------------------------------------ */
+
+/* All runs lock the hosts in the same order, whatever their descriptions say. */
+static size_t first_of(const struct description *description, member_set hosts)
+{
+    size_t first = SIZE_MAX;
+    for (size_t i = 0; i < description->members_count; i++) {
+        if ((hosts >> i & 1) != 0 &&
+            (first == SIZE_MAX ||
+             strcmp(description->members[i].host, description->members[first].host) < 0))
+            first = i;
+    }
+    return first;
+}
+
+enum round copies_read_hosts(struct apply *apply, member_set hosts)
+{
+    enum round round = ROUND_OK;
+    for (size_t i; round != ROUND_WAIT && (i = first_of(&apply->description, hosts)) != SIZE_MAX;) {
+        const char *host = apply->description.members[i].host;
+        const char *record = NULL;
+        enum round locked = remote_lock(apply, host, &record);
+        round = locked != ROUND_OK ? locked : round;
+        hosts &= ~((member_set)1 << i);
+        if (record != NULL)
+            consider(apply, bytes_text(record), host);
+    }
+    return round;
+}
+
+bool copies_write_folder(struct apply *apply, const char *folder)
+{
+    struct init init = {.directory = apply->directory, .error = apply->why};
+    arena_init(&init.arena, cli_mem());
+    bool good =
+        init_write(&init, init_format(&init, "%s/applied", folder), apply->copies.text, 0600);
+    apply->why = init.error;
+    arena_release(&init.arena);
+    return good;
+}
