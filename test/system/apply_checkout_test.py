@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""The members' record of applied descriptions stops outdated checkouts, and lets current ones and pipelines pass.
+"""The record of applied descriptions stops outdated checkouts, and lets current ones and pipelines pass.
 
-ssh is apply_ssh_test.py's stand-in, so only the members keep the record. deploy_test.py has real hosts.
+ssh and the install script are apply_ssh_test.py's stand-ins. deploy_test.py has real hosts.
 """
 import json
 import os
@@ -81,11 +81,15 @@ def replaced(c):
     says(c.check, "a current checkout is not asked", c.apply("prod", typed="no"), 0, "done: grant")
     c.newest()
     c.restart(1, 2, 3)
+    (c.home / "stale/secrets/app.password").write_text("never applied\n")
     for flags in ["--prune"], ["--prune", "--dry-run"], ["--ssh"], ["--ssh", "--prune"]:
         says(c.check, f"a replaced description is refused with {flags}", c.apply("stale", *flags, typed="yes"), 1, REPLACED, "git pull")
     says(c.check, "a run that only compares says so, and succeeds", c.apply("stale"), 0, REPLACED, "Nothing was changed")
     c.check.equal("none changes anything", (c.may_write("jobs/"), c.newest()), (True, 2))
+    shutil.copy(c.home / "prod/secrets/app.password", c.home / "stale/secrets")
     c.edit("prod", "[app/, jobs/]", "[app/]")
+    says(c.check, "an edit that waits for --prune", c.apply("prod"), 0, "Nothing was changed")
+    c.check.equal("is not recorded", c.newest(), 2)
     says(c.check, "a current checkout may revert", c.apply("prod", "--prune"), 0, "done: revoke")
     c.edit("stale", "[app/]", "[app/, jobs/]")
     says(c.check, "an equal hash does not name the newest entry", c.apply("stale"), 1, REPLACED)
@@ -122,7 +126,7 @@ def secrets(c):
     c.site.write("secrets/app.password", "second\n")
     says(c.check, "a password is changed", c.apply("prod", "--set-passwords"), 0, "done: set the password")
     newest = c.newest()
-    says(c.check, "old secrets do not bring the old one back", c.apply("stale", "--set-passwords"), 1, REPLACED)
+    says(c.check, "old secrets do not bring the old one back", c.apply("stale", "--set-passwords"), 1, "secrets were replaced")
     shutil.copy(c.home / "prod/bootstrapped", c.home / "stale")
     says(c.check, "after a pull it is named", c.apply("stale", "--set-passwords", typed="no"), 1, "former version of user app: password")
     says(c.check, "a run that leaves it passes", c.apply("stale", "--ssh"), 0, "user app cannot log in")
@@ -132,6 +136,8 @@ def secrets(c):
     c.site.command("init", str(c.home / "other"), "m1=localhost")
     trusted = c.site.read("secrets/peer-ca.crt")
     c.site.write("secrets/peer-ca.crt", trusted + (c.home / "other/secrets/peer-ca.crt").read_text())
+    c.apply("prod")
+    c.check.equal("nor do CAs that are not installed", c.newest(), newest)
     says(c.check, "a CA is added", c.apply("prod", "--ssh"), 0)
     c.site.write("secrets/peer-ca.crt", trusted)
     says(c.check, "former CAs are refused even in a current checkout", c.apply("prod", "--ssh"), 1, "former version of the CAs in")
@@ -157,6 +163,40 @@ def pipeline(c):
     says(c.check, "the operator takes over again", c.apply("prod", "--ssh", "--overwrite"), 0)
 
 
+def interleaved(c):
+    def grant(name, prefix):
+        c.edit(name, "readwrite: [", f"readwrite: [{prefix}, ")
+    c.copy("stale")
+    grant("prod", "one/")
+    c.apply("prod")
+    c.newest()
+    c.site.kill(1, 2, 3)
+    for prefix in "two/", "three/":
+        grant("stale", prefix)
+        c.apply("stale", "--ssh", "--timeout=1ms")
+    c.restart(1, 2, 3)
+    says(c.check, "the entries of an outage hide none that only the members have", c.apply("stale", "--ssh", "--prune", typed="no"), 1,
+         "take away user app: write on prefix one/")
+    says(c.check, "and the current checkout goes on", c.apply("prod", "--ssh"), 0)
+    c.copy("colleague")
+    grant("colleague", "four/")
+    meanwhile = c.operator.mark(2, "meanwhile")
+    meanwhile.write_text(f"'{os.path.abspath(c.run.binary)}' apply '{c.home}/colleague'")
+    says(c.check, "a rollout notices a run in between", c.apply("prod", "--ssh", "--prune"), 1, REPLACED, "Nothing more was changed")
+    meanwhile.unlink()
+    c.check("and does not undo it", c.may_write("four/"))
+    c.edit("prod", "users:\n", "users:\n  web: {read: [web/]}\n")
+    c.apply("prod", "--ssh", "--overwrite")
+    grant("colleague", "five/")
+    known = (c.home / "colleague/bootstrapped").read_text()
+    c.apply("colleague")
+    c.check.equal("a checkout that lacks a newer user stays outdated", (c.home / "colleague/bootstrapped").read_text(), known)
+    c.apply("prod", "--overwrite")
+    c.copy("tokenless")
+    c.edit("tokenless", "token:", "#token:")
+    says(c.check, "a dry run needs no token", c.apply("tokenless", "--ssh", "--dry-run"), 0)
+
+
 def damage(c):
     newest = c.newest()
     c.site.kill(1, 2)
@@ -176,7 +216,7 @@ def damage(c):
 
 def test(run):
     c = Checkouts(run)
-    for part in new_cluster, replaced, outdated_edit, secrets, pipeline, damage:
+    for part in new_cluster, replaced, outdated_edit, secrets, pipeline, interleaved, damage:
         part(c)
     c.check.finish()
 

@@ -19,13 +19,15 @@ import cluster
 SSH = """#!/bin/bash
 while [ "$1" != -- ]; do echo "$1" >>"$HOSTS/options"; shift; done
 [ ! -e "$HOSTS/$2.down" ] || exit 255
-mkdir -p "$HOSTS/$2" && cd "$HOSTS/$2" && HOST=$2 exec sh -c "${3//\\/dev\\/shm/$PWD}"
+mkdir -p "$HOSTS/$2" && cd "$HOSTS/$2" && line=${3//d=\\/*\\/tmp;/d=$PWD;} && HOST=$2 exec sh -c "${line//\\/var\\/lib/.}"
 """
 SCP = """#!/bin/bash
 while [ "$1" != -- ]; do shift; done
 copy=$HOSTS/${3%%:*}/${3#*:}
 cp -r "$2" "$copy"
 echo 'echo "$HOST $*" >>"$HOSTS/runs"; echo script output
+[ ! -e "${0%/*}/applied" ] || cp "${0%/*}/applied" synod-applied
+[ ! -e "$HOSTS/$HOST.meanwhile" ] || sh "$HOSTS/$HOST.meanwhile"
 [ ! -e "$HOSTS/$HOST.vanishes" ] || kill -9 "$(cat "$HOSTS/$HOST.vanishes")"
 [ ! -e "$HOSTS/$HOST.mute" ] || case $* in *"--may-stop yes"*) ;; *) exit 4 ;; esac
 case $* in *"--may-stop no"*) exit 3 ;; esac

@@ -386,7 +386,7 @@ postpone() {
 
 check_may_stop() {
     [ "$may_stop" != yes ] || return 0
-    [ "$may_stop" != no ] || postpone 3 "synod apply allows none now. $installed"
+    [ "$may_stop" != no ] || postpone 3 "synod apply has not allowed one. $installed"
     began=$(date +%s) seconds=10
     while :; do
         status=0

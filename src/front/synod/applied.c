@@ -78,8 +78,11 @@ void call_applied(struct call *call, const void *message)
     Synod__AppliedRecord reply = SYNOD__APPLIED_RECORD__INIT;
     struct applied_copy *copy = call->front->applied;
     struct bytes offered = message_bytes(request->text);
-    if (!call_require(call, copy != NULL, "synod: this server keeps no record of synod apply") ||
-        !call_require(call, offered.size == 0 || number_of(offered) != 0,
+    if (copy == NULL) {
+        call_fail_text(call, GRPC_UNIMPLEMENTED, "synod: only members keep this record");
+        return;
+    }
+    if (!call_require(call, offered.size == 0 || number_of(offered) != 0,
                       "synod: the text must be a record of synod apply, of at most 1 MiB"))
         return;
     if (number_of(offered) > number_of(buffer_bytes(&copy->text))) {

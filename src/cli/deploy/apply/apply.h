@@ -73,7 +73,7 @@ struct copies {
     struct history history; /* the newest copy, and later this run's record */
     const char *text;       /* of `history`; NULL: it has no entry */
     uint64_t taken;         /* the highest number of a copy that must be replaced */
-    member_set shared;      /* the listed hosts whose members need no copy any more */
+    member_set lacking;     /* the listed hosts whose members have another text */
     bool is_kept;           /* a host or member that keeps a copy has answered */
 };
 

@@ -1,4 +1,5 @@
-/* Compares this checkout with the record (history.h), and adds its description to the record.
+/* Decides whether this checkout may change the cluster, and adds its description to the record
+ * (history.h).
  *
  * Invariant: DIR/bootstrapped names an entry only if this checkout knows every change up to it. A
  * change that the checkout neither knows nor undoes stays in the record's facts. */
@@ -7,20 +8,26 @@
 
 #include "cli/deploy/apply/apply.h"
 
-/* Does this description use the record? The Helm chart's do not, because a rollback repeats one. */
-bool checkout_is_guarded(const struct apply *apply);
-/* Reads the file of --previous. False: `why` has the reason. */
+#define CHECKOUT_LINE "applied" /* the kind of line in DIR/bootstrapped */
+
+/* A function that returns false has written the reason to `why`. */
+
+/* --- checkout.c ------------------------------------------------------------------------------- */
+
+/* Reads the file of --previous. */
 bool checkout_read_previous(struct apply *apply, const char *path);
-
-/* These two need the copies (copies.h). False: `why` has the reason. */
-/* May this checkout change the cluster? It may ask at a terminal. */
+/* Needs the copies (copies.h). It may ask at a terminal. */
 bool checkout_allows(struct apply *apply);
-/* Adds an entry, unless the newest is this description. Call it before every change. */
-bool checkout_record(struct apply *apply);
-
-/* A round's part in all this. `changes`: it has planned some. */
+/* A round's part: reads the members' copies, decides unless that was done, and with `records`
+ * records. `changes`: the round has planned some. */
 enum round checkout_round(struct apply *apply, bool changes, bool records);
 
+/* --- entries.c -------------------------------------------------------------------------------- */
+
+/* Adds an entry, unless the newest is this description. Call it before every change. */
+bool checkout_record(struct apply *apply);
+/* The value of a CHECKOUT_LINE. */
+const char *checkout_entry_name(struct apply *apply, const struct history_entry *entry);
 /* Has a restore left this listed host out, and has it not joined since? */
 bool checkout_is_gone(const struct apply *apply, size_t index);
 /* Is there a quorum, and not one of hosts that are gone? */

@@ -23,7 +23,8 @@ static const struct option flags[] = {
      .help = "go on although this description was replaced, DIR is outdated, or a restore was "
              "interrupted"},
     {"previous", OPTION_STRING, .hint = "FILE",
-     .help = "the cluster.yaml that was applied last, for a pipeline that does not commit "
+     .help = "the applied cluster.yaml that this one is an edit of, for a pipeline that does not "
+             "commit "
              "DIR/bootstrapped"},
     {"dry-run", OPTION_BOOL, .help = "print the changes, and make none"},
     {"timeout", OPTION_DURATION, .preset = "2m", .minimum = 1000000,

@@ -11,7 +11,8 @@ static const struct rpc_method rpc_applied = {"/synod.Cluster/Applied",
 
 static const char *cluster_of(struct apply *apply)
 {
-    return short_hash(&apply->arena, apply->description.recorded[RECORDED_TOKEN].text);
+    const char *token = apply->description.recorded[RECORDED_TOKEN].text;
+    return short_hash(&apply->round, token != NULL ? token : ""); /* a dry run may have none */
 }
 
 void copies_adopt(struct apply *apply, const struct history *history)
@@ -22,15 +23,16 @@ void copies_adopt(struct apply *apply, const struct history *history)
     copies->text = history_format(&own, &apply->arena);
     bool parsed = history_parse(bytes_text(copies->text), &apply->arena, &copies->history);
     ensure(parsed);
-    copies->shared = 0;
+    copies->lacking = ~(member_set)0;
 }
 
-/* A copy that is damaged, is another cluster's, or has another entry with the same number, can only
- * be replaced by a higher number. */
-static void consider(struct apply *apply, struct bytes text, const char *keeper)
+/* Keeps the copy in `best` if its number is higher. A copy that is damaged, is another cluster's,
+ * or has another entry with the same number, can only be replaced by a higher number. */
+static void consider(struct apply *apply, struct bytes text, const char *keeper,
+                     struct history *best)
 {
     struct copies *copies = &apply->copies;
-    const struct history_entry *newest = history_newest(&copies->history);
+    const struct history_entry *newest = history_newest(best);
     uint64_t number = history_number(text);
     struct history found;
     bool parsed = history_parse(text, &apply->round, &found);
@@ -39,10 +41,37 @@ static void consider(struct apply *apply, struct bytes text, const char *keeper)
     if (text.size > 0 && !parsed)
         print_safely(stderr, "synod apply: warning: ignoring the damaged record of %s\n", keeper);
     if (own && number > newest->number)
-        copies_adopt(apply, &found);
-    else if (!own ||
-             (number == newest->number && strcmp(history_newest(&found)->hash, newest->hash) != 0))
+        *best = found;
+    else if (!own || (number == newest->number && !history_has(&found, newest)))
         copies->taken = max_u64(copies->taken, number);
+}
+
+/* Only hosts get the entries of an outage, and only members those of a run without --ssh. If both
+ * have entries of their own, the members' count, because users and permissions follow those. Hosts
+ * that a restore has left out stay so. */
+static bool take_over(struct apply *apply, struct history *found)
+{
+    struct copies *copies = &apply->copies;
+    const struct history *held = &copies->history;
+    if (history_has(held, history_newest(found)))
+        return false;
+    bool forked = !history_has(found, history_newest(held));
+    for (size_t i = 0; forked && i < held->facts.count; i++) {
+        const struct fact *fact = &held->facts.of[i];
+        struct fact *same = facts_find(&found->facts, fact->kind, fact->text);
+        if (fact->kind != FACT_GONE || fact->until != 0)
+            continue;
+        if (same != NULL)
+            same->until = 0;
+        else
+            facts_add(&found->facts, &apply->round, *fact);
+        facts_sort(&found->facts);
+    }
+    if (forked)
+        copies->taken = max_u64(
+            copies->taken, max_u64(history_newest(held)->number, history_newest(found)->number));
+    copies_adopt(apply, found);
+    return true;
 }
 
 /* --- Members ---------------------------------------------------------------------------------- */
@@ -64,15 +93,23 @@ static int exchange(struct apply *apply, size_t index, const char *offered, stru
 
 enum round copies_read_members(struct apply *apply)
 {
-    bool answered = false;
+    struct copies *copies = &apply->copies;
+    struct history best = {0};
+    struct bytes kept[MEMBERS_MAX] = {{0}};
+    member_set answered = 0;
+    member_set keeps = 0;
     for (size_t i = 0; i < apply->view.hosts_count; i++) {
-        struct bytes kept;
-        int code = apply->usable[i] ? exchange(apply, i, "", &kept) : GRPC_UNAVAILABLE;
-        answered |= code == GRPC_OK || code == GRPC_UNIMPLEMENTED;
+        int code = apply->usable[i] ? exchange(apply, i, "", &kept[i]) : GRPC_UNAVAILABLE;
+        answered |= (member_set)(code == GRPC_OK || code == GRPC_UNIMPLEMENTED) << i;
+        keeps |= (member_set)(code == GRPC_OK) << i;
         if (code == GRPC_OK)
-            consider(apply, kept, apply->view.hosts[i].name);
+            consider(apply, kept[i], apply->view.hosts[i].name, &best);
     }
-    return answered ? ROUND_OK : ROUND_WAIT;
+    bool newer = take_over(apply, &best);
+    copies->lacking = 0;
+    for (size_t i = 0; copies->text != NULL && i < apply->view.hosts_count; i++)
+        copies->lacking |= keeps & (member_set)!bytes_is(kept[i], copies->text) << i;
+    return answered == 0 ? ROUND_WAIT : newer ? ROUND_PROGRESS : ROUND_OK;
 }
 
 bool copies_share(struct apply *apply)
@@ -82,10 +119,9 @@ bool copies_share(struct apply *apply)
     for (size_t i = 0; i < apply->view.hosts_count; i++) {
         struct bytes kept;
         struct history theirs;
-        if (copies->text == NULL || !apply->usable[i] || (copies->shared >> i & 1) != 0)
+        if (copies->text == NULL || !apply->usable[i] || (copies->lacking >> i & 1) == 0)
             continue;
-        int code = exchange(apply, i, copies->text, &kept);
-        copies->shared |= (member_set)(code == GRPC_OK || code == GRPC_UNIMPLEMENTED) << i;
+        (void)exchange(apply, i, copies->text, &kept); /* the next round reads the result */
         if (history_parse(kept, &apply->round, &theirs) &&
             strcmp(history_newest(&theirs)->hash, newest->hash) != 0) {
             text_cut(&apply->why, 0);
@@ -117,6 +153,7 @@ static size_t first_of(const struct description *description, member_set hosts)
 enum round copies_read_hosts(struct apply *apply, member_set hosts)
 {
     enum round round = ROUND_OK;
+    struct history best = {0};
     for (size_t i; round != ROUND_WAIT && (i = first_of(&apply->description, hosts)) != SIZE_MAX;) {
         const char *host = apply->description.members[i].host;
         const char *record = NULL;
@@ -124,8 +161,9 @@ enum round copies_read_hosts(struct apply *apply, member_set hosts)
         round = locked != ROUND_OK ? locked : round;
         hosts &= ~((member_set)1 << i);
         if (record != NULL)
-            consider(apply, bytes_text(record), host);
+            consider(apply, bytes_text(record), host, &best);
     }
+    (void)take_over(apply, &best);
     return round;
 }
 

@@ -5,9 +5,9 @@
 
 #include "cli/deploy/apply/apply.h"
 
-/* These two keep the newest copy in `apply->copies`. */
+/* These two keep the newest copy in `apply->copies`. The hosts must be read first. */
 
-/* Needs `has_quorum`. ROUND_WAIT: no member has answered. */
+/* Needs `has_quorum`. ROUND_PROGRESS: they have a newer copy. ROUND_WAIT: none has answered. */
 enum round copies_read_members(struct apply *apply);
 /* Locks these hosts until the run ends, and skips those that ssh cannot reach. ROUND_PROGRESS: it
  * has waited for another run. ROUND_WAIT: that wait has timed out. */

@@ -55,6 +55,15 @@ const struct history_entry *history_newest(const struct history *history)
     return history->entries_count > 0 ? &history->entries[history->entries_count - 1] : &none;
 }
 
+bool history_has(const struct history *history, const struct history_entry *entry)
+{
+    for (size_t i = 0; i < history->entries_count; i++) {
+        if (history->entries[i].number == entry->number)
+            return strcmp(history->entries[i].hash, entry->hash) == 0;
+    }
+    return entry->number < (history->entries_count > 0 ? history->entries[0].number : 1);
+}
+
 /* These two also read the space that follows, if there is one. */
 static uint64_t read_number(struct reader *r)
 {

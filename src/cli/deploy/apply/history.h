@@ -64,6 +64,8 @@ bool history_parse(struct bytes text, struct arena *arena, struct history *ret);
 const char *history_format(const struct history *history, struct arena *arena);
 /* Without entries, one with the number 0 and empty texts. */
 const struct history_entry *history_newest(const struct history *history);
+/* Also true for an entry that is older than all that it has. */
+bool history_has(const struct history *history, const struct history_entry *entry);
 /* For the operator. */
 const char *history_time(const struct history_entry *entry, struct arena *arena);
 

@@ -123,7 +123,7 @@ static void explain_refusal(struct apply *apply, size_t needed, const json_t *st
                field_text(json_object_get(status, "verdict"), "text"));
 }
 
-/* Such members run, and one of them may be needed. With two, waiting would not help. */
+/* A member that refuses the certificate is running, and may be needed. One of two always is. */
 static void explain_blindness(struct apply *apply)
 {
     const struct plan_view *view = &apply->view;

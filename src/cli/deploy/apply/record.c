@@ -4,6 +4,8 @@
  *     cluster ID                the cluster has had a quorum; no bootstrap is permitted again
  *     member URL                this host has been a listed member
  *     stamp HEX                 this directory has had these settings
+ *     applied NUMBER HASH       it knows the record of applied descriptions up to this entry
+ *     archiver HOST             the archiver was installed there
  *     restore REVISION          a restore has begun, which starts at this revision
  *     restoring REVISION        it may have replaced a host's data
  *     restored REVISION         it has replaced the data of all hosts, or was given up

@@ -23,7 +23,7 @@
 #define REMOVE "rm -rf \"$1\"; rmdir " COPIES " 2>/dev/null; "
 /* `use NAME` opens a lock file that all users share, as descriptor 8. */
 #define LOCK_FILES                                                                                 \
-    "d=/dev/shm; [ -w $d ] || d=/tmp; "                                                            \
+    "d=/run/lock; [ -k $d ] || d=/tmp; "                                                           \
     "use() { (umask 022; set -C; : >$d/$1) 2>/dev/null; command exec 8<$d/$1; }; "
 /* A lost connection must not delete the files under a script that is still running. The next run
  * waits for that script. */
@@ -32,7 +32,7 @@
     "(shift 2; $sudo sh \"$@\") 8<&-; code=$?; " REMOVE "exit $code"
 /* The arguments are the lock's name, and the seconds to wait. */
 #define LOCK                                                                                       \
-    LOCK_FILES "state=free; take() { use $1 || return; flock -n 8; [ $? = 1 ] || return 0; "       \
+    LOCK_FILES "state=free; take() { use $1 || exit; flock -n 8; [ $? = 1 ] || return 0; "         \
                "echo waiting for another synod apply to finish on $(uname -n) >&2; state=waited; " \
                "flock -w $2 8 || state=$d/$1; }; "                                                 \
                "take $1 $2; case $state in /*) ;; *) exec 7<&8; take $1.script $2 ;; esac; "       \
