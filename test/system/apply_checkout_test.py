@@ -66,6 +66,7 @@ def new_cluster(c):
     c.site.start(1, 2, 3, more=FAST)
     says(c.check, "bootstrap", c.apply("prod", "--bootstrap"), 0)
     c.site.settle()
+    says(c.check, "a rollout", c.apply("prod", "--ssh"), 0, "Done: the cluster has")
     c.check.equal("the record has one entry", c.newest(), 1)
     c.check.equal("and the store is unused", json.loads(c.site.client("get", "", "--prefix", "--json")[1])["header"]["revision"], 1)
     c.check("the record has no password", c.site.password("app") not in c.copies()[0].read_text())
@@ -128,7 +129,8 @@ def secrets(c):
     newest = c.newest()
     says(c.check, "old secrets do not bring the old one back", c.apply("stale", "--set-passwords"), 1, "secrets were replaced")
     shutil.copy(c.home / "prod/bootstrapped", c.home / "stale")
-    says(c.check, "after a pull it is named", c.apply("stale", "--set-passwords", typed="no"), 1, "former version of user app: password")
+    says(c.check, "after a pull it is named", c.apply("stale", "--set-passwords", typed="no"), 1,
+         "earlier version of the password of user app")
     says(c.check, "a run that leaves it passes", c.apply("stale", "--ssh"), 0, "user app cannot log in")
     c.copy("partial", "app.password", "peer-ca.*", "*.key")
     says(c.check, "so does one that lacks secrets", c.apply("partial"), 0)
@@ -140,7 +142,7 @@ def secrets(c):
     c.check.equal("nor do CAs that are not installed", c.newest(), newest)
     says(c.check, "a CA is added", c.apply("prod", "--ssh"), 0)
     c.site.write("secrets/peer-ca.crt", trusted)
-    says(c.check, "former CAs are refused even in a current checkout", c.apply("prod", "--ssh"), 1, "former version of the CAs in")
+    says(c.check, "former CAs are refused even in a current checkout", c.apply("prod", "--ssh"), 1, "earlier version of the CAs in")
     says(c.check, "except with --overwrite", c.apply("prod", "--ssh", "--overwrite"), 0)
 
 
@@ -153,7 +155,8 @@ def pipeline(c):
     says(c.check, "a fresh clone adds a setting", job(1000), 0)
     says(c.check, "but does not replace one blindly", job(2000), 1, "take away setting snapshot-count=1000", "--previous")
     says(c.check, "it names the previous description", job(2000, "--previous=1000.yaml"), 0)
-    says(c.check, "and so does the next", job(3000, "--previous=2000.yaml"), 0)
+    (c.home / "never.yaml").write_text((c.home / "2000.yaml").read_text().replace("count: 2000", "count: 2500"))
+    says(c.check, "or several", job(3000, "--previous=never.yaml,2000.yaml,1000.yaml"), 0)
     says(c.check, "a job can be repeated", job(3000, "--previous=2000.yaml"), 0)
     says(c.check, "an earlier one cannot", job(2000, "--previous=1000.yaml"), 1, REPLACED)
     says(c.check, "a revert needs --overwrite", job(2000, "--previous=3000.yaml"), 1, REPLACED)
@@ -212,6 +215,7 @@ def damage(c):
     cluster.wait_until("the store is full", lambda: "space" in c.site.client("put", "a", "x" * 2000)[1])
     c.apply("prod")
     c.check.equal("the numbers go on without any copy, and under NOSPACE", c.newest(), newest + 7)
+    says(c.check, "a rollout says that writes are refused", c.apply("prod", "--ssh"), 0, "exceeded its quota", "Done, except")
 
 
 def test(run):

@@ -500,8 +500,10 @@ class Scenario:
 
     def pipeline(self):
         self.site.do("git init -q; git config user.name test; git config user.email test@localhost; git add prod/cluster.yaml; "
-                     "git commit -qm first; git tag applied")
+                     "git commit -qm first")
         for count in 2000, 3000:
+            self.set_snapshot_count(count - 1)
+            self.site.do("git commit -qam skipped")
             self.set_snapshot_count(count)
             self.site.do("git commit -qam next; rm prod/bootstrapped")
             self.follow("Apply from a pipeline")

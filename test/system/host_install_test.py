@@ -294,7 +294,7 @@ def quorum(s: Site) -> None:
 def unanswered(s: Site) -> None:
     m1 = s.hosts[0]
     description = s.description.read_text()
-    s.edit("\nsettings:\n", "\nclient-certificates: true\nsettings:\n  listen-metrics-urls: https://127.0.0.11:2381\n")
+    s.edit("\nsettings:\n", "\nclient-certificates: true\nsettings:\n  listen-metrics-urls: https://0.0.0.0:2381\n")
     append(m1.settings, "ETCD_LISTEN_METRICS_URLS=\n")
     s.expect("a member gets client certificates, and loses its metrics port", m1.install(), 0, True)
     s.change_setting()
@@ -320,6 +320,10 @@ def record(s: Site) -> None:
         (s.home / "applied/applied").write_text(f"synod-applied-1 {first}\n")
         s.check.equal(f"the record {first} with {flags}", (m1.install(*flags, folder="applied").code, kept.read_text()),
                       (code, f"synod-applied-1 {newest}\n"))
+    (s.home / "applied/applied").write_text("synod-applied-1 2 f a\n")
+    (m1.root / "lib/synod-applied.new/applied").mkdir(parents=True)
+    s.expect("a record that cannot be written is no obstacle", m1.install(folder="applied"), 0, False, "cannot write")
+    shutil.rmtree(m1.root / "lib/synod-applied.new")
     (s.home / "applied/root.hash").write_text("wrong\n")
     s.expect("a failing password's hash is left out", m1.install("--keep-root-hash", folder="applied"), 0, False, "up to date")
 

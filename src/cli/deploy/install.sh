@@ -77,10 +77,7 @@ without_variables() (
 
 # replace SOURCE TARGET GROUP MODE
 replace() {
-    install -o 0 -g "$3" -m "$4" "$1" "$2.new"
-    sync "$2.new"
-    mv -f "$2.new" "$2"
-    sync "${2%/*}"
+    install -o 0 -g "$3" -m "$4" "$1" "$2.new" && sync "$2.new" && mv -f "$2.new" "$2" && sync "${2%/*}"
 }
 
 # put SOURCE TARGET GROUP MODE
@@ -257,8 +254,9 @@ install_record() {
     set -- $(newest_in "$here/applied") $(newest_in "$record")
     [ -e "$here/applied" ] && [ $# -ge 3 ] || return 0
     if [ $# = 3 ] || [ "$2" != "$5" ] || [ "$1" -gt "$4" ]; then
-        (umask 022 && mkdir -p "${record%/*}")
-        replace "$here/applied" "$record" 0 644
+        # A full disk must not block its own repair.
+        (umask 022 && mkdir -p "${record%/*}" && replace "$here/applied" "$record" 0 644) ||
+            say "warning: cannot write $record, so this host keeps an outdated record of the applied descriptions"
     elif [ "$3" != "$6" ] && [ -n "$known_stamps" ] && [ -z "$force" ]; then
         fail "a newer description was applied to this host meanwhile, so nothing was changed. Update your checkout"
     fi
@@ -481,7 +479,7 @@ install_member() {
     fi
     enable_unit
     if [ -z "$reason" ] && is_active; then
-        say "$unit keeps running; new certificates need no restart"
+        say "$unit keeps running${changed:+; these files need no restart}"
         return 0
     fi
     served='' patience=15
@@ -496,7 +494,7 @@ install_member() {
     elif [ -n "$known_stamps" ]; then
         say "$unit has started, and waits for its cluster"
     else
-        say "$unit has started, and waits for its cluster. A new member joins when you run synod apply"
+        say "$unit has started, and waits for its cluster. If it is new, it joins when you run synod apply"
     fi
 }
 

@@ -80,11 +80,11 @@ struct copies {
 /* checkout.c */
 struct checkout {
     struct facts facts;
-    const char *previous_hash; /* of the text of --previous */
-    struct lines stamps;       /* of the settings that this checkout may replace */
-    uint64_t known;            /* the newest entry that it knew when the run began */
-    bool confirmed;            /* the operator has accepted what it undoes */
-    bool is_current;           /* it knows all entries */
+    struct lines previous; /* the text hashes of --previous, in its order */
+    struct lines stamps;   /* of the settings that this checkout may replace */
+    uint64_t known;        /* the newest entry that it knew when the run began */
+    bool confirmed;        /* the operator has accepted what it undoes */
+    bool is_current;       /* it knows all entries */
     bool is_allowed;
     bool is_restored; /* this run replaces the data of all hosts but `gone` */
 };

@@ -30,10 +30,10 @@ static void know_stamp(struct apply *apply, const char *stamp)
 }
 
 /* An invalid description was never applied, and must not block the commit that corrects it. */
-bool checkout_read_previous(struct apply *apply, const char *path)
+static bool read_previous(struct apply *apply, const char *path)
 {
     struct description previous;
-    char *data = arena_alloc(&apply->arena, DESCRIPTION_SIZE_MAX + 1);
+    char *data = arena_alloc(&apply->round, DESCRIPTION_SIZE_MAX + 1);
     FILE *file = fopen(path, "re");
     size_t size = file != NULL ? fread(data, 1, DESCRIPTION_SIZE_MAX + 1, file) : 0;
     int error = file == NULL || ferror(file) ? errno : 0;
@@ -42,7 +42,7 @@ bool checkout_read_previous(struct apply *apply, const char *path)
     if (error != 0)
         return text_fail(&apply->why, "--previous: cannot read %s: %s", path, strerror(error));
     if (description_parse(path, bytes_of(data, size), &previous, &apply->why)) {
-        apply->checkout.previous_hash = text_hash_of(&previous, &apply->arena);
+        lines_add(&apply->arena, &apply->checkout.previous, text_hash_of(&previous, &apply->round));
         know_stamp(apply, description_stamp(&previous, &apply->arena));
     } else {
         report_why(apply, "warning: ignoring --previous: ");
@@ -50,6 +50,29 @@ bool checkout_read_previous(struct apply *apply, const char *path)
     text_cut(&apply->why, 0);
     description_release(&previous);
     return true;
+}
+
+bool checkout_read_previous(struct apply *apply, const char *const *paths, size_t count)
+{
+    bool good = true;
+    for (size_t i = 0; good && i < count; i++) {
+        good = read_previous(apply, paths[i]);
+        arena_reset(&apply->round);
+    }
+    return good;
+}
+
+/* The number of the last entry with the first of those descriptions that has one; 0: none has. */
+static uint64_t previous_entry(const struct apply *apply)
+{
+    const struct history *history = &apply->copies.history;
+    for (size_t i = 0; i < apply->checkout.previous.count; i++) {
+        for (size_t k = history->entries_count; k-- > 0;) {
+            if (strcmp(history->entries[k].text_hash, apply->checkout.previous.of[i]) == 0)
+                return history->entries[k].number;
+        }
+    }
+    return 0;
 }
 
 /* --- What the record cannot show ------------------------------------------------------------- */
@@ -123,18 +146,16 @@ static const struct history_entry *locate(struct apply *apply)
     const struct history_entry *newest = history_newest(history);
     const struct history_entry *replacement = NULL;
     const struct lines named = record_lines(apply, CHECKOUT_LINE);
-    const char *previous = apply->checkout.previous_hash;
     struct facts own = completed_facts(apply, false);
     const char *hash = facts_hash(&own, FACT_CAS, &apply->round);
     const char *text_hash = facts_hash(&own, FACT_MEMBER, &apply->round);
     /* A former text has been replaced, whatever secrets it comes with. */
     bool same_text = strcmp(text_hash, newest->text_hash) == 0;
-    apply->checkout.known = 0;
+    apply->checkout.known = previous_entry(apply);
     for (size_t i = 0; i < history->entries_count; i++) {
         const struct history_entry *entry = &history->entries[i];
-        if (lines_have(&named, checkout_entry_name(apply, entry)) ||
-            (previous != NULL && strcmp(previous, entry->text_hash) == 0))
-            apply->checkout.known = entry->number;
+        if (lines_have(&named, checkout_entry_name(apply, entry)))
+            apply->checkout.known = max_u64(apply->checkout.known, entry->number);
         if (same_text ? strcmp(hash, entry->hash) == 0 : strcmp(text_hash, entry->text_hash) == 0)
             replacement = entry != newest ? entry + 1 : NULL;
     }
@@ -174,6 +195,8 @@ static bool accepts(struct apply *apply, const struct findings *found)
 {
     bool asks = !apply->dry_run && !apply->unattended && isatty(STDIN_FILENO) == 1;
     describe(apply, found);
+    if (!asks && !found->serious && !apply->dry_run)
+        text_add(&apply->why, "\nContinuing, because it cannot ask for confirmation.");
     if (asks || !found->serious) {
         report_why(apply, "warning: ");
         text_cut(&apply->why, 0);
@@ -186,7 +209,7 @@ static bool accepts(struct apply *apply, const struct findings *found)
                      "%s%s. If another copy is newer, update this one (git pull) "
                      "and its secrets. Otherwise add --overwrite.%s",
                      asks ? "not confirmed. " : "\n", nothing_changed(apply),
-                     asks || !found->settings || apply->checkout.previous_hash != NULL
+                     asks || !found->settings || apply->checkout.previous.count > 0
                          ? ""
                          : "\nA pipeline that clones afresh can add --previous FILE instead.");
 }

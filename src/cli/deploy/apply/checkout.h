@@ -14,8 +14,8 @@
 
 /* --- checkout.c ------------------------------------------------------------------------------- */
 
-/* Reads the file of --previous. */
-bool checkout_read_previous(struct apply *apply, const char *path);
+/* Reads the files of --previous. */
+bool checkout_read_previous(struct apply *apply, const char *const *paths, size_t count);
 /* Needs the copies (copies.h). It may ask at a terminal. */
 bool checkout_allows(struct apply *apply);
 /* A round's part: reads the members' copies, decides unless that was done, and with `records`

@@ -22,10 +22,9 @@ static const struct option flags[] = {
     {"overwrite", OPTION_BOOL,
      .help = "go on although this description was replaced, DIR is outdated, or a restore was "
              "interrupted"},
-    {"previous", OPTION_STRING, .hint = "FILE",
-     .help = "the applied cluster.yaml that this one is an edit of, for a pipeline that does not "
-             "commit "
-             "DIR/bootstrapped"},
+    {"previous", OPTION_LIST, .hint = "FILE,...",
+     .help = "for a pipeline that does not commit DIR/bootstrapped: the earlier versions of "
+             "cluster.yaml, the newest first"},
     {"dry-run", OPTION_BOOL, .help = "print the changes, and make none"},
     {"timeout", OPTION_DURATION, .preset = "2m", .minimum = 1000000,
      .maximum = INT64_C(604800000000000), .help = "time limit for each wait"},
@@ -257,11 +256,12 @@ static enum exit_code run(struct options *options)
     arena_init(&apply->round, cli_mem());
     for (struct bytes rest = bytes_text(buffer); rest.size > 0;)
         lines_add(&apply->arena, &apply->next, arena_string(&apply->arena, bytes_cut(&rest, '\n')));
+    size_t previous_count;
+    const char *const *previous = options_list(options, "previous", &previous_count);
     if (!description_read(apply->directory, &apply->description, &apply->why) ||
         (apply->ssh && !settings_check(&apply->description, &apply->why)) ||
-        (options_given(options, "previous") &&
-         !checkout_read_previous(apply, options_string(options, "previous"))) ||
-        !list_hosts(apply, options) || !find_gone(apply, options, &gone))
+        !checkout_read_previous(apply, previous, previous_count) || !list_hosts(apply, options) ||
+        !find_gone(apply, options, &gone))
         report_why(apply, "");
     else
         code = change(apply, options, gone);

@@ -40,9 +40,8 @@ static const struct fact *holding_like(const struct facts *facts, const struct f
 
 static bool is_password_of(const struct fact *fact, const char *user)
 {
-    const char *name = fact->text + strlen("user ");
-    return fact->kind == FACT_PASSWORD && strncmp(name, user, strlen(user)) == 0 &&
-           name[strlen(user)] == ':';
+    struct reader text = reader_of(bytes_text(fact->text));
+    return read_if(&text, PASSWORD_FACT) && read_if(&text, user) && read_if(&text, " (");
 }
 
 /* Does the cluster have this secret, or get it in this run? */
@@ -134,7 +133,7 @@ struct findings find_conflicts(struct apply *apply)
         if (conflict != CONFLICT_UNDONE)
             continue;
         const char *verb = fact->kind < FACT_MEMBER
-                               ? returns ? "go back to a former version of" : "replace"
+                               ? returns ? "go back to an earlier version of" : "replace"
                            : returns ? "bring back"
                                      : "take away";
         lines_add(

@@ -167,13 +167,13 @@ enum round copies_read_hosts(struct apply *apply, member_set hosts)
     return round;
 }
 
-bool copies_write_folder(struct apply *apply, const char *folder)
+void copies_write_folder(struct apply *apply, const char *folder)
 {
-    struct init init = {.directory = apply->directory, .error = apply->why};
+    char error[2 * PATH_MAX];
+    struct init init = {.directory = apply->directory, .error = text_of(error, sizeof error)};
     arena_init(&init.arena, cli_mem());
-    bool good =
-        init_write(&init, init_format(&init, "%s/applied", folder), apply->copies.text, 0600);
-    apply->why = init.error;
+    if (!init_write(&init, init_format(&init, "%s/applied", folder), apply->copies.text, 0600))
+        print_safely(stderr, "synod apply: warning: %s. That host does not get the record.\n",
+                     error);
     arena_release(&init.arena);
-    return good;
 }

@@ -17,7 +17,7 @@ enum round copies_read_hosts(struct apply *apply, member_set hosts);
 void copies_adopt(struct apply *apply, const struct history *history);
 /* Sends it to the members that lack it. False: one has a newer record. */
 bool copies_share(struct apply *apply);
-/* Puts it into a member's folder, from where the script installs it. */
-bool copies_write_folder(struct apply *apply, const char *folder);
+/* Puts it into a member's folder, from where the script installs it. A failure is a warning. */
+void copies_write_folder(struct apply *apply, const char *folder);
 
 #endif

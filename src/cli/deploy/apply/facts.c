@@ -158,5 +158,5 @@ void facts_add_password(struct facts *facts, const struct description *d, const 
     bool known = password != NULL &&
                  PKCS5_PBKDF2_HMAC(password, -1, (const uint8_t *)salt, (int)strlen(salt),
                                    PASSWORD_ROUNDS, EVP_sha256(), sizeof key, key) == 1;
-    ADD(FACT_PASSWORD, "user %s: password (%s)", user, known ? hex_of(arena, key, sizeof key) : "");
+    ADD(FACT_PASSWORD, PASSWORD_FACT "%s (%s)", user, known ? hex_of(arena, key, sizeof key) : "");
 }

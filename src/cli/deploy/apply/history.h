@@ -8,6 +8,7 @@
 #include "cli/deploy/description.h"
 
 #define HISTORY_SIZE_MAX ((size_t)1 << 20)
+#define PASSWORD_FACT "the password of user "
 #define HISTORY_ENTRIES_MAX 1000
 #define HISTORY_NUMBER_MAX UINT64_C(1000000000000000)
 

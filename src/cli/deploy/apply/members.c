@@ -1,5 +1,5 @@
 /* The membership for `synod apply`: reads it, and carries out the steps that plan.c chooses. */
-#include "cli/deploy/apply/apply.h"
+#include "cli/deploy/apply/checkout.h"
 
 #include "cli/cluster/cluster.h"
 
@@ -141,6 +141,9 @@ static const char *absence_of(const struct apply *apply, const struct plan_host 
 {
     if (apply->scope == SCOPE_KEEP)
         return "is not a member, and --keep-members adds none";
+    if (checkout_is_gone(apply, (size_t)(host - apply->view.hosts)))
+        return "was left out of a restore. To add it again, empty its data directory, and use "
+               "--ssh --prune";
     if (host->state == HOST_SILENT)
         return "was removed from the cluster, and does not answer. If " DESCRIPTION_FILE
                " is out of date, update it (git pull). Otherwise start that host without data, "

@@ -53,8 +53,7 @@ static bool excludes_other_runs(struct apply *apply)
     for (size_t i = 0; i < apply->description.members_count; i++)
         locked +=
             member_of(apply, i) != NULL && ssh_holds(apply, apply->description.members[i].host);
-    return !apply->has_quorum || apply->view.members_count <= 2 ||
-           locked > apply->view.members_count / 2;
+    return apply->view.members_count <= 2 || locked > apply->view.members_count / 2;
 }
 
 /* `answer` is for --may-stop. It and `flag` may be NULL. */
@@ -87,7 +86,7 @@ static enum remote_result run_member_script(struct rollout *rollout, size_t inde
                        : !apply->has_quorum              ? NULL
                        : member_of(apply, index) != NULL ? "--new-peer-url"
                                                          : "--new-member";
-    bool alone = excludes_other_runs(apply);
+    bool alone = member_of(apply, index) == NULL || excludes_other_runs(apply);
     const char *cause = alone ? "the quorum needs it; `synod status` shows what to repair"
                               : "ssh reaches too few of the members' hosts to rule out another run";
     enum remote_result result =
@@ -351,5 +350,8 @@ enum exit_code rollout_run(struct apply *apply, member_set done)
         return rounds_fail(apply, false);
     if (rollout.unreachable[0] != '\0' || rollout.postponed[0] != '\0')
         return fail_incomplete(&rollout);
-    return rounds_run(apply);
+    code = rounds_run(apply);
+    if (code == EXIT_CODE_OK)
+        verify_has_space(apply);
+    return code;
 }

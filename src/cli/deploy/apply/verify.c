@@ -104,6 +104,15 @@ bool verify_install(struct apply *apply, size_t index, bool took_writes)
            (!took_writes || still_takes_writes(apply, index));
 }
 
+void verify_has_space(struct apply *apply)
+{
+    if (!verify_takes_writes(apply, apply->link_index) &&
+        apply->session.rpc.status.error == ERROR_NO_SPACE)
+        lines_add(&apply->round, &apply->kept,
+                  "the cluster refuses writes, because it has exceeded its quota. Raise "
+                  "quota-backend-bytes or free space, and then run `synod alarm disarm`");
+}
+
 /* --- A restore -------------------------------------------------------------------------------- */
 
 static enum round check_revision(struct apply *apply, size_t index, int64_t planned)
@@ -142,5 +151,6 @@ enum exit_code verify_restore(struct apply *apply, int64_t revision)
         else
             uv_sleep(PAUSE_MS);
     }
+    remote_say(apply, "All members serve the restored data.");
     return EXIT_CODE_OK;
 }

@@ -11,6 +11,8 @@ bool verify_takes_writes(struct apply *apply, size_t index);
 /* After an install, a member that answered must still answer, and one that took writes must still
  * take them. False: `why` has the cause. */
 bool verify_install(struct apply *apply, size_t index, bool took_writes);
+/* After a rollout, adds to `kept` if the store is full. A repair goes on despite that. */
+void verify_has_space(struct apply *apply);
 /* Waits until each member that is not gone has reported at least this revision. A failure is
  * reported. */
 enum exit_code verify_restore(struct apply *apply, int64_t revision);
