@@ -132,6 +132,12 @@ def secrets(c):
     says(c.check, "after a pull it is named", c.apply("stale", "--set-passwords", typed="no"), 1,
          "earlier version of the password of user app")
     says(c.check, "a run that leaves it passes", c.apply("stale", "--ssh"), 0, "user app cannot log in")
+    c.copy("locked-out")
+    (c.home / "locked-out/secrets/root.password").write_text("outdated\n")
+    c.edit("locked-out", "settings:\n", "settings:\n  audit-log: admin\n")
+    says(c.check, "a wrong password of root restarts no member", c.apply("locked-out", "--ssh"), 1, "m1 was not restarted")
+    says(c.check, "as a dry run says", c.apply("locked-out", "--ssh", "--dry-run"), 0, "would change no settings")
+    says(c.check, "and outdates no checkout", c.apply("prod", "--ssh"), 0)
     c.copy("partial", "app.password", "peer-ca.*", "*.key")
     says(c.check, "so does one that lacks secrets", c.apply("partial"), 0)
     c.check.equal("neither adds an entry", c.newest(), newest)
@@ -215,7 +221,7 @@ def damage(c):
     cluster.wait_until("the store is full", lambda: "space" in c.site.client("put", "a", "x" * 2000)[1])
     c.apply("prod")
     c.check.equal("the numbers go on without any copy, and under NOSPACE", c.newest(), newest + 7)
-    says(c.check, "a rollout says that writes are refused", c.apply("prod", "--ssh"), 0, "exceeded its quota", "Done, except")
+    says(c.check, "a rollout says that writes are refused", c.apply("prod", "--ssh"), 0, "refuses writes", "Done, except")
 
 
 def test(run):

@@ -202,7 +202,8 @@ def later_runs(operator: Operator, check: cluster.Checks) -> None:
     site.write("secrets/root.password", "outdated\n")
     done = operator.apply()
     check("the members are installed even if root cannot log in", done.returncode == 1 and {1, 2} <= set(operator.visited()), done)
-    check("but keep the hash of the password that works", all("--keep-root-hash" in line for line in operator.runs), operator.runs)
+    check("but keep the hash of the password that works, and do not restart unchecked",
+          all("--keep-root-hash --may-stop no" in line for line in operator.runs) and "root's password" in done.stderr, done)
 
 
 def test(run: cluster.Run) -> None:

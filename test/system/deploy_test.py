@@ -464,7 +464,13 @@ class Scenario:
             done = self.site.attempt(f"synod apply stale --ssh {flags}")
             self.check(f"in an outage the hosts know that a description was replaced {flags}",
                        done.returncode == 1 and "was replaced" in done.stdout and self.processes() == ["0"] * 3, done.stdout)
-        self.site.do("cp -r prod before; synod apply prod --ssh --restore saved.db --yes --gone m2,m3")
+        self.site.do("cp -r prod before")
+        self.site.attempt("""export APPLY=$$ AFTER_SSH='case $* in *--restore*) kill -KILL $APPLY; esac'
+                             exec synod apply prod --ssh --restore saved.db --yes""")
+        done = self.site.attempt("synod apply before --ssh")
+        self.check("no checkout starts the hosts of an interrupted restore",
+                   done.returncode == 1 and "restore was interrupted" in done.stdout and self.processes() == ["0"] * 3, done.stdout)
+        self.site.do("synod apply prod --ssh --restore saved.db --yes --gone m2,m3")
         done = self.site.attempt("synod apply stale --prune")
         self.check("the record survives a restore", done.returncode == 1 and "was replaced" in done.stdout, done.stdout)
         self.on_hosts("systemctl stop synod")

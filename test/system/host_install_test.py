@@ -326,6 +326,12 @@ def record(s: Site) -> None:
     shutil.rmtree(m1.root / "lib/synod-applied.new")
     (s.home / "applied/root.hash").write_text("wrong\n")
     s.expect("a failing password's hash is left out", m1.install("--keep-root-hash", folder="applied"), 0, False, "up to date")
+    m1.install("--stop")
+    append(s.home / "applied/synod.default", "ETCD_QUOTA_BACKEND_BYTES=1\n")
+    unchecked = "--keep-root-hash", "--may-stop", "no"
+    s.expect("and a stopped member then gets no new settings", m1.install(*unchecked, folder="applied"), 3, False)
+    s.expect("but starts with its own", m1.install(*unchecked), 0, True)
+    m1.wait_active()
 
 
 def restart_loop(s: Site) -> None:

@@ -467,7 +467,8 @@ install_member() {
     if runs_other_program; then reason="its program changed"; fi
     if settings_need_restart; then new_settings=yes; fi
     if [ -e "$pending" ] || [ -n "$new_settings" ]; then reason="its settings changed"; fi
-    if [ -n "$reason" ] && [ -z "$force" ] && is_running; then check_may_stop; fi
+    # Without root's password, synod apply cannot check what new settings do to the cluster.
+    if [ -n "$reason" ] && [ -z "$force" ] && { is_running || [ -n "${keep_hash:+$new_settings}" ]; }; then check_may_stop; fi
     described=$(setting ETCD_DATA_DIR "$wanted")
     [ -z "$described" ] || claim_directory "$data"
     [ -z "$later" ] || install_files
@@ -673,6 +674,7 @@ correct="'journalctl -u $unit' shows the cause. Correct cluster.yaml or this hos
 
 check_host
 if [ -n "$stop" ]; then
+    install_record # it says that a restore has begun
     stop_unit
     exit 0
 fi

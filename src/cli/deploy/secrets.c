@@ -74,7 +74,8 @@ static bool check_present(struct init *init)
             return description_fail(&init->description, fact->line, &init->error,
                                     "this cluster already has its secrets, but %s is missing. "
                                     "Restore it from your copy of the folder " SECRETS
-                                    ". For a new cluster, run synod init on a new directory%s%s",
+                                    ", or see \"Replace lost secrets\" in the manual's tls.md. For "
+                                    "a new cluster, run synod init on a new directory%s%s",
                                     init_path(init, needed[i].name), is_key ? ". " : "",
                                     is_key ? how_to_replace(RECORDED_ARCHIVE_KEY) : "");
     }

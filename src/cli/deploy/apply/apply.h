@@ -86,7 +86,8 @@ struct checkout {
     bool confirmed;        /* the operator has accepted what it undoes */
     bool is_current;       /* it knows all entries */
     bool is_allowed;
-    bool is_restored; /* this run replaces the data of all hosts but `gone` */
+    bool is_restoring; /* the hosts must not start */
+    bool is_restored;  /* this run replaces the data of all hosts but `gone` */
 };
 
 struct apply {
@@ -192,6 +193,9 @@ void link_close(struct apply *apply);
 enum round link_open(struct apply *apply, size_t index);
 /* Until authentication is first enabled, root's login is valid only for etcd's API. */
 bool link_is_limited(const struct apply *apply);
+/* Does a wrong password keep this run from checking its work? It then only renews certificates and
+ * starts stopped members with their own settings. */
+bool link_is_refused(const struct apply *apply);
 /* Calls the member in use. The response lives until the end of the round. NULL: it failed. */
 const void *link_call(struct apply *apply, const struct rpc_method *method,
                       const ProtobufCMessage *request);

@@ -222,6 +222,8 @@ bool checkout_allows(struct apply *apply)
     const struct history_entry *replacement = locate(apply);
     checkout->confirmed = false;
     text_cut(&apply->why, 0);
+    if (checkout_sees_restore(apply) && !apply->restores && !apply->overwrite)
+        return text_fail(&apply->why, RESTORE_INTERRUPTED);
     if (replacement != NULL)
         return text_fail(&apply->why,
                          "%s.\n%s. Update this checkout (git pull) and its "

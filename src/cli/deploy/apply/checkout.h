@@ -10,6 +10,13 @@
 
 #define CHECKOUT_LINE "applied" /* the kind of line in DIR/bootstrapped */
 
+#define RESTORE_INTERRUPTED                                                                        \
+    "a restore was interrupted, and some hosts may still have the old data, so nothing was "       \
+    "changed.\n"                                                                                   \
+    "To finish it, run `synod apply DIR --ssh --restore FILE`. That discards all writes since "    \
+    "the snapshot.\n"                                                                              \
+    "If every host was restored, or none, update your checkout and add --overwrite instead."
+
 /* A function that returns false has written the reason to `why`. */
 
 /* --- checkout.c ------------------------------------------------------------------------------- */
@@ -28,6 +35,8 @@ enum round checkout_round(struct apply *apply, bool changes, bool records);
 bool checkout_record(struct apply *apply);
 /* The value of a CHECKOUT_LINE. */
 const char *checkout_entry_name(struct apply *apply, const struct history_entry *entry);
+/* Does the record have a restore that has not reached all hosts? */
+bool checkout_sees_restore(const struct apply *apply);
 /* Has a restore left this listed host out, and has it not joined since? */
 bool checkout_is_gone(const struct apply *apply, size_t index);
 /* Is there a quorum, and not one of hosts that are gone? */

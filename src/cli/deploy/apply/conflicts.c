@@ -100,6 +100,7 @@ enum conflict conflict_of(struct apply *apply, const struct facts *own, const st
     if (!returns && (has || fact->until != 0 || fact->from <= known))
         return CONFLICT_NONE;
     switch (fact->kind) {
+    case FACT_RESTORE:
     case FACT_GONE:
         return CONFLICT_NONE;
     case FACT_USER:

@@ -47,8 +47,8 @@ static void consider(struct apply *apply, struct bytes text, const char *keeper,
 }
 
 /* Only hosts get the entries of an outage, and only members those of a run without --ssh. If both
- * have entries of their own, the members' count, because users and permissions follow those. Hosts
- * that a restore has left out stay so. */
+ * have entries of their own, the members' count, because users and permissions follow those. The
+ * facts of a restore stay. */
 static bool take_over(struct apply *apply, struct history *found)
 {
     struct copies *copies = &apply->copies;
@@ -59,7 +59,7 @@ static bool take_over(struct apply *apply, struct history *found)
     for (size_t i = 0; forked && i < held->facts.count; i++) {
         const struct fact *fact = &held->facts.of[i];
         struct fact *same = facts_find(&found->facts, fact->kind, fact->text);
-        if (fact->kind != FACT_GONE || fact->until != 0)
+        if (fact->kind > FACT_GONE || fact->until != 0)
             continue;
         if (same != NULL)
             same->until = 0;
@@ -172,7 +172,8 @@ void copies_write_folder(struct apply *apply, const char *folder)
     char error[2 * PATH_MAX];
     struct init init = {.directory = apply->directory, .error = text_of(error, sizeof error)};
     arena_init(&init.arena, cli_mem());
-    if (!init_write(&init, init_format(&init, "%s/applied", folder), apply->copies.text, 0600))
+    if (apply->copies.text != NULL &&
+        !init_write(&init, init_format(&init, "%s/applied", folder), apply->copies.text, 0600))
         print_safely(stderr, "synod apply: warning: %s. That host does not get the record.\n",
                      error);
     arena_release(&init.arena);

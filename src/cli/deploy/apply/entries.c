@@ -12,7 +12,13 @@ const char *checkout_entry_name(struct apply *apply, const struct history_entry 
     return arena_print(&apply->round, "%" PRIu64 " %s", entry->number, entry->text_hash);
 }
 
-/* --- Hosts that a restore has left out -------------------------------------------------------- */
+/* --- Restores --------------------------------------------------------------------------------- */
+
+bool checkout_sees_restore(const struct apply *apply)
+{
+    const struct fact *fact = facts_find(&apply->copies.history.facts, FACT_RESTORE, RESTORE_FACT);
+    return fact != NULL && fact->until == 0;
+}
 
 static bool is_recorded_gone(const struct apply *apply, size_t index)
 {
@@ -76,7 +82,7 @@ static bool advance_facts(struct apply *apply, const struct facts *own, uint64_t
         if (facts_find(recorded, fact->kind, fact->text) != NULL)
             continue;
         facts_add(ret, &apply->round, (struct fact){fact->kind, fact->text, number, 0});
-        changed |= fact->kind == FACT_GONE;
+        changed |= fact->kind <= FACT_GONE;
     }
     return changed;
 }
@@ -109,6 +115,8 @@ static void advance(struct apply *apply)
             facts_add(&own, arena,
                       (struct fact){FACT_GONE, .text = apply->description.members[i].peer_url});
     }
+    if (apply->checkout.is_restoring)
+        facts_add(&own, arena, (struct fact){FACT_RESTORE, .text = RESTORE_FACT});
     facts_sort(&own);
     bool changed = advance_facts(apply, &own, entry.number, &next.facts);
     if (entry.number == newest->number ||
@@ -123,7 +131,7 @@ static void advance(struct apply *apply)
 bool checkout_record(struct apply *apply)
 {
     size_t before = apply->why.size;
-    if (apply->dry_run)
+    if (apply->dry_run || link_is_refused(apply))
         return true;
     advance(apply);
     if (apply->has_quorum && !copies_share(apply))

@@ -132,13 +132,14 @@ static const char *fingerprint_of(const char *path, struct arena *arena)
     for (X509 *one; file != NULL && (one = PEM_read_bio_X509(file, NULL, NULL, (char[]){""}));) {
         uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
         (void)X509_digest(one, EVP_sha256(), digest, NULL);
-        facts_add(&each, arena, (struct fact){.text = hex_of(arena, digest, sizeof digest)});
+        facts_add(&each, arena,
+                  (struct fact){FACT_CAS, .text = hex_of(arena, digest, sizeof digest)});
         X509_free(one);
     }
     BIO_free(file);
     ERR_clear_error();
     facts_sort(&each);
-    return each.count > 0 ? facts_hash(&each, FACT_GONE, arena) : "";
+    return each.count > 0 ? facts_hash(&each, FACT_CAS, arena) : "";
 }
 
 void facts_add_cas(struct facts *facts, const char *directory, struct arena *arena)

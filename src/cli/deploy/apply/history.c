@@ -10,8 +10,8 @@
 #define LAST_LINE "end\n"
 
 static const char *const kind_names[FACT_KINDS] = {
-    "gone",    "cas",           "signer",  "archive-key", "password",  "member",
-    "setting", "load-balancer", "archive", "user",        "permission"};
+    "restore", "gone",    "cas",           "signer",  "archive-key", "password",
+    "member",  "setting", "load-balancer", "archive", "user",        "permission"};
 
 /* --- Facts ------------------------------------------------------------------------------------ */
 

@@ -8,13 +8,15 @@
 #include "cli/deploy/description.h"
 
 #define HISTORY_SIZE_MAX ((size_t)1 << 20)
+#define RESTORE_FACT "a restore is unfinished"
 #define PASSWORD_FACT "the password of user "
 #define HISTORY_ENTRIES_MAX 1000
 #define HISTORY_NUMBER_MAX UINT64_C(1000000000000000)
 
 /* A record that is too large loses the last kinds first. */
 enum fact_kind {
-    FACT_GONE, /* a host that a restore has left out; no description says that */
+    FACT_RESTORE, /* a restore is unfinished. No description has this kind or the next */
+    FACT_GONE,    /* a host that a restore has left out */
     FACT_CAS,
     FACT_SIGNER,
     FACT_ARCHIVE_KEY,

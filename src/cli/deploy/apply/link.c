@@ -78,6 +78,11 @@ bool link_is_limited(const struct apply *apply)
     return !apply->auth_enabled && apply->session.synod->grpc.token != NULL;
 }
 
+bool link_is_refused(const struct apply *apply)
+{
+    return apply->root_refused && !apply->force && !apply->restores;
+}
+
 static void *round_alloc(void *arena, size_t size)
 {
     return arena_alloc(arena, size);

@@ -282,7 +282,7 @@ static bool prepare(struct restore *r)
         return false;
     show_plan(r);
     return apply->dry_run ||
-           (confirm(r) && checkout_record(apply) &&
+           (confirm(r) &&
             record_append(apply, RECORD_KIND, arena_print(&apply->arena, "%" PRId64, r->revision)));
 }
 
@@ -307,6 +307,13 @@ static member_set on_hosts(const struct restore *r, member_set hosts, const char
     return done;
 }
 
+/* The scripts bring the record to the hosts, so that other checkouts know of the restore. */
+static void record_restoring(struct apply *apply, bool restoring)
+{
+    apply->checkout.is_restoring = restoring;
+    (void)checkout_record(apply); /* only members can refuse it, and they get it later */
+}
+
 static member_set start(const struct restore *r, member_set hosts)
 {
     return on_hosts(r, hosts, "Starting", (const char *const[]){UNATTENDED, NULL}, NULL);
@@ -322,6 +329,8 @@ static bool check_all(const struct restore *r)
 static bool stop_all(const struct restore *r)
 {
     struct text *why = &r->apply->why;
+    bool repeated = checkout_sees_restore(r->apply);
+    record_restoring(r->apply, true);
     member_set stopped =
         on_hosts(r, present(r), "Stopping", (const char *const[]){"--stop", NULL}, NULL);
     if (stopped == present(r))
@@ -329,6 +338,7 @@ static bool stop_all(const struct restore *r)
     text_add(why, "\nA restore must stop every member, so no data was moved. Repair that host, and "
                   "run this command again.\n");
     stopped &= r->running;
+    record_restoring(r->apply, repeated);
     member_set started = start(r, stopped);
     if (started != stopped)
         text_print(why, "\nStill stopped: %s.", names(r, stopped & ~started, ", "));
@@ -361,10 +371,7 @@ static bool end_unfinished(struct apply *apply)
 enum exit_code rollout_unless_restoring(struct apply *apply)
 {
     if (unfinished(apply) != NULL && !apply->overwrite) {
-        text_add(&apply->why,
-                 "a restore was interrupted, and some hosts may still have the old data, so "
-                 "nothing was changed.\nRun it again with --restore. To start the hosts as they "
-                 "are, update your checkout, and add --overwrite.");
+        text_add(&apply->why, RESTORE_INTERRUPTED);
         return rounds_fail(apply, false);
     }
     enum exit_code code = rollout_run(apply, 0);
@@ -388,7 +395,8 @@ static bool restore_all(const struct restore *r)
     const char *revision = arena_print(&apply->arena, "%" PRId64, r->revision);
     apply->gone = r->request->gone;
     apply->checkout.is_restored = true;
-    member_set restored = checkout_record(apply) && record_append(apply, "restoring", revision)
+    record_restoring(apply, true);
+    member_set restored = record_append(apply, "restoring", revision)
                               ? on_hosts(r, present(r), "Restoring", arguments, r->request->file)
                               : 0;
     if (restored == present(r))
@@ -410,6 +418,7 @@ bool restore_run(struct apply *apply, const struct restore_request *request, int
         return true;
     if (!check_all(&r) || !stop_all(&r) || !restore_all(&r))
         return false;
+    record_restoring(apply, false);
     if (start(&r, present(&r)) != present(&r))
         return text_fail(&apply->why, "\nAll members are restored, but serve only once all have "
                                       "started. Remove the cause, and run this command again.");

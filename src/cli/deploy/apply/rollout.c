@@ -56,6 +56,16 @@ static bool excludes_other_runs(struct apply *apply)
     return apply->view.members_count <= 2 || locked > apply->view.members_count / 2;
 }
 
+/* NULL: the script may decide. */
+static const char *obstacle_to_restart(struct apply *apply, size_t index)
+{
+    if (link_is_refused(apply))
+        return "the result cannot be checked without root's password";
+    return member_of(apply, index) == NULL || excludes_other_runs(apply)
+               ? NULL
+               : "ssh reaches too few of the members' hosts to rule out another run";
+}
+
 /* `answer` is for --may-stop. It and `flag` may be NULL. */
 static enum remote_result run_script(struct rollout *rollout, const char *folder, const char *host,
                                      const char *flag, const char *answer)
@@ -65,7 +75,7 @@ static enum remote_result run_script(struct rollout *rollout, const char *folder
     size_t count = 0;
     if (apply->force)
         arguments[count++] = "--force";
-    else if (apply->root_refused)
+    else if (link_is_refused(apply))
         arguments[count++] = "--keep-root-hash";
     if (flag != NULL)
         arguments[count++] = flag;
@@ -86,11 +96,11 @@ static enum remote_result run_member_script(struct rollout *rollout, size_t inde
                        : !apply->has_quorum              ? NULL
                        : member_of(apply, index) != NULL ? "--new-peer-url"
                                                          : "--new-member";
-    bool alone = member_of(apply, index) == NULL || excludes_other_runs(apply);
-    const char *cause = alone ? "the quorum needs it; `synod status` shows what to repair"
-                              : "ssh reaches too few of the members' hosts to rule out another run";
+    const char *obstacle = obstacle_to_restart(apply, index);
+    const char *cause =
+        obstacle != NULL ? obstacle : "the quorum needs it; `synod status` shows what to repair";
     enum remote_result result =
-        run_script(rollout, described->name, described->host, flag, alone ? NULL : "no");
+        run_script(rollout, described->name, described->host, flag, obstacle != NULL ? "no" : NULL);
     if (result == REMOTE_UNANSWERED && verify_may_stop(apply, index)) {
         result = run_script(rollout, described->name, described->host, flag, "yes");
     } else if (result == REMOTE_UNANSWERED) {
@@ -309,6 +319,12 @@ static enum exit_code fail_incomplete(const struct rollout *rollout)
                          ", and add --prune.\n"
                        : "");
     text_add(why, rollout->postponed);
+    if (link_is_refused(rollout->apply))
+        text_print(why,
+                   "The cluster refuses %s/" SECRETS
+                   "/root.password. Put the current password there. If it is lost, see \"Reset "
+                   "root's password\" in doc/operations/authentication.md.\n",
+                   rollout->apply->directory);
     text_add(why, "To finish, run `synod apply` with --ssh again.");
     return rounds_fail(rollout->apply, false);
 }
@@ -320,10 +336,15 @@ static enum exit_code preview(struct rollout *rollout)
     (void)install_archiver(rollout);
     remote_say(apply, "A running member restarts only if its settings or its program have changed, "
                       "and the quorum can spare it.");
+    if (link_is_refused(apply))
+        remote_say(apply, "But the cluster refuses root's password, so this run would change no "
+                          "settings, and fail.");
     if (apply->has_quorum)
         return rounds_run(apply);
-    remote_say(apply, "No quorum answers yet, so members and users were not compared. This was a "
-                      "dry run: nothing was changed.");
+    remote_say(apply,
+               "%s, so members and users were not compared. This was a "
+               "dry run: nothing was changed.",
+               apply->root_refused ? "Root cannot log in" : "No quorum answers yet");
     return EXIT_CODE_OK;
 }
 
@@ -341,7 +362,8 @@ enum exit_code rollout_run(struct apply *apply, member_set done)
         !install_members(&rollout, apply->has_quorum ? TURN_STOPPED : TURN_LEADER))
         return rounds_fail(apply, false);
     hosts_ask(apply);
-    if (rollout.unreachable[0] != '\0' && !plan_has_member(&apply->view))
+    if ((rollout.unreachable[0] != '\0' && !plan_has_member(&apply->view)) ||
+        (rollout.postponed[0] != '\0' && link_is_refused(apply)))
         return fail_incomplete(&rollout);
     enum exit_code code = rounds_run(apply);
     if (code != EXIT_CODE_OK)

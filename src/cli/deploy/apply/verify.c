@@ -109,8 +109,8 @@ void verify_has_space(struct apply *apply)
     if (!verify_takes_writes(apply, apply->link_index) &&
         apply->session.rpc.status.error == ERROR_NO_SPACE)
         lines_add(&apply->round, &apply->kept,
-                  "the cluster refuses writes, because it has exceeded its quota. Raise "
-                  "quota-backend-bytes or free space, and then run `synod alarm disarm`");
+                  "the cluster refuses writes, because it is or was over its quota; `synod status` "
+                  "shows what to do");
 }
 
 /* --- A restore -------------------------------------------------------------------------------- */
