@@ -224,9 +224,21 @@ def damage(c):
     says(c.check, "a rollout says that writes are refused", c.apply("prod", "--ssh"), 0, "refuses writes", "Done, except")
 
 
+def archive_key(c):
+    c.site.command("init", c.site.folder, "--archive", "/srv/first", "--archive-host", apply_ssh_test.ARCHIVER)
+    says(c.check, "an archiver is added", c.apply("prod", "--ssh"), 0)
+    c.copy("stale")
+    (c.home / "prod/secrets/archive.key").unlink()
+    c.site.write("cluster.yaml", re.sub(r"(?m)^archive-key-sha256:.*\n", "", c.site.read("cluster.yaml")))
+    c.edit("prod", "/srv/first", "/srv/second")
+    says(c.check, "its key is changed", c.apply("prod", "--ssh"), 0)
+    c.edit("stale", "/srv/first", "/srv/second")
+    says(c.check, "an outdated checkout's key is refused", c.apply("stale", "--ssh"), 1, "earlier version of the archive key")
+
+
 def test(run):
     c = Checkouts(run)
-    for part in new_cluster, replaced, outdated_edit, secrets, pipeline, interleaved, damage:
+    for part in new_cluster, replaced, outdated_edit, secrets, archive_key, pipeline, interleaved, damage:
         part(c)
     c.check.finish()
 

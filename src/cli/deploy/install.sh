@@ -21,7 +21,8 @@ usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--new-member] [--know
   --known-stamps  refuse to overwrite settings with another stamp, or unknown CAs; 'any' accepts all
   --may-stop      whether the member may be restarted, if synod apply has found that out
   --keep-root-hash
-                  keep this host's hash of root's password, because the cluster refuses the folder's password
+                  keep this host's hash of root's password, because the cluster refuses the folder's password;
+                  new settings then count as a restart, even on a stopped member
   --stop          only stop the service
   --check-restore check that a restore could begin here, and change nothing
   --restore       restore a snapshot, move the old data aside, and do not start

@@ -62,6 +62,7 @@ static const struct options_spec spec = {
         "removes a dead member at once, and a live one when all listed members vote. It never\n"
         "removes a user, and changes passwords only with --set-passwords. It names hosts with\n"
         "other settings or older certificates, and passwords that fail, and still exits with 0.\n"
+        "It also exits with 0 if the store was already full, and so refuses writes.\n"
         "\n"
         "With --ssh it also runs synod init, and installs the folders, one host at a time and the\n"
         "leader last. A member restarts if its settings or the installed program have changed.\n"
