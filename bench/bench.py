@@ -25,6 +25,7 @@ import consul_growth_suite
 import consul_suite
 import cores_suite
 import foreign
+import frozen_suite
 import kubernetes_suite
 import large_suite
 import lists_suite
@@ -41,6 +42,7 @@ SUITES = {suite.__name__: suite for suite in suites.SUITES + services.SUITES + c
 SUITES.update(large_suite.SUITES, overload=overload_suite.overload, archive=archive_suite.archive)
 SUITES.update(lists=lists_suite.lists, cores=cores_suite.cores, kubernetes=kubernetes_suite.kubernetes)
 SUITES.update(production=production_suite.production, scaling=scaling_suite.scaling, storm=storm_suite.storm)
+SUITES.update(frozen=frozen_suite.frozen)
 SUITES["consul-growth"] = consul_growth_suite.consul_growth_suite
 
 
@@ -60,7 +62,7 @@ def parse():
                         help=f"the etcd server to compare with (etcd in PATH); current: build {foreign.ETCD} with Go")
     parser.add_argument("--quick", action="store_true", help="one round of 1 s with 50,000 keys, 100 MB or 1,000 clients")
     parser.add_argument("--binary", help="path of synod (build/release/synod)")
-    parser.add_argument("--baseline", metavar="FILE", type=os.path.abspath, help="another build of synod, for lists and cores")
+    parser.add_argument("--baseline", metavar="FILE", type=os.path.abspath, help="another build of synod, for lists, cores and watch")
     parser.add_argument("--engine", help="synod's consensus engine")
     parser.add_argument("--set", action="append", default=[], metavar="FLAG=VALUE",
                         help="a flag of synod serve, for every member; may be repeated (front-threads=0)")

@@ -181,11 +181,11 @@ def watch(run, options):
     watchers, updates = 1000, 1000
     shapes = [("100 streams of 10 watchers", 100, 1), ("1,000 streams of 1", 100, 10)]
     samples = {}
-    names = beside_etcd(options)
+    names = [*beside_etcd(options), *(["baseline"] if options.baseline else [])]
     for _ in range(options.rounds):
         for name in names:
             for label, connections, streams in shapes:
-                system = systems.start(run, name)
+                system = systems.start(run, "synod", binary=options.baseline) if name == "baseline" else systems.start(run, name)
                 report = generators.synod_bench(
                     run, system, ("watch", connections, 1), 60, "--watchers", str(watchers),
                     "--keys", "1", "--total", str(updates), "--warmup", "0s", "--rate", "1000000",

@@ -30,13 +30,15 @@ bool net_stream_backlogged(const struct net_stream *stream)
 }
 
 /* The queues include the overhead of TLS or of a Unix socket, and `written` does not. So a write
- * can lower `delivered`, but only the receiver can raise it. */
+ * can lower `delivered`, but only the receiver can raise it. A backlog can be empty for a moment
+ * between two writes, so progress that is found then is kept for the next call. */
 bool net_stream_delivering(struct net_stream *stream)
 {
-    int64_t before = stream->delivered;
-    stream->delivered =
-        stream->written - (int64_t)(net_stream_unsent(stream) + kernel_queued(stream));
-    return stream->delivered > before && net_stream_backlogged(stream);
+    int64_t now = stream->written - (int64_t)(net_stream_unsent(stream) + kernel_queued(stream));
+    bool delivering = now > stream->delivered && net_stream_backlogged(stream);
+    if (delivering || now < stream->delivered)
+        stream->delivered = now;
+    return delivering;
 }
 
 void net_stream_limit_unsent(struct net_stream *stream, int size)

@@ -68,7 +68,7 @@ struct net_stream {
     struct buffer rest;    /* the unsent part of a write, if it was copied */
     struct secure *secure; /* the TLS state; NULL: plain */
     int64_t written;       /* bytes that were passed to net_stream_write */
-    int64_t delivered;     /* of those, at the last net_stream_delivering */
+    int64_t delivered;     /* of those, when net_stream_delivering was last true */
     uint32_t burst;        /* bytes that were read without a pause */
     bool writing;
     bool answered; /* outgoing: the server has accepted, but TLS may not be ready */
@@ -124,7 +124,7 @@ int net_stream_write(struct net_stream *stream, uv_buf_t *vectors, unsigned coun
 size_t net_stream_unsent(const struct net_stream *stream);
 /* Is output waiting to be sent, here or in the kernel's TCP queue? */
 bool net_stream_backlogged(const struct net_stream *stream);
-/* Is it backlogged, and has the other side received anything since the last call? */
+/* Is it backlogged, and has the other side received anything since this was last true? */
 bool net_stream_delivering(struct net_stream *stream);
 /* Writes to a TCP socket wait while the kernel has about this many bytes that it has not sent. */
 void net_stream_limit_unsent(struct net_stream *stream, int size);

@@ -25,8 +25,7 @@ static uint64_t written_to(const struct client *client)
 
 bool lanes_have_waiters(void)
 {
-    return !list_empty(&flow.front->lanes[LANE_LARGE].queued) ||
-           !list_empty(&flow.front->lanes[LANE_HUGE].queued);
+    return lanes_large_waiting(flow.front) || !list_empty(&flow.front->lanes[LANE_HUGE].queued);
 }
 
 /* --- Cuts and evictions ----------------------------------------------------------------------- */
@@ -62,13 +61,14 @@ static void observe_progress(struct client *client)
 void observe(bool may_cut)
 {
     const struct front *front = flow.front;
-    uint64_t in_lanes = front->lanes[LANE_LARGE].used + front->lanes[LANE_HUGE].used;
+    uint64_t in_lanes = front->lanes[LANE_LARGE].used + front->lanes[LANE_EXPRESS].used +
+                        front->lanes[LANE_HUGE].used;
     flow.observations++;
     for (struct client *client = flow.clients; client < clients_end(); client++)
         observe_progress(client);
     require(front->unread_bytes <= front->config.unread_bytes_max, "unread output fits the total");
-    require(front->held_bytes <= BUDGET, "held output fits the budget");
-    require(front->reserved_bytes <= BUDGET / 2 + in_lanes,
+    require(front->held_bytes <= flow.budget, "held output fits the budget");
+    require(front->reserved_bytes <= flow.budget / 2 + in_lanes,
             "reservations beyond half of the budget use a lane");
     if (front->calls_cut == flow.cuts)
         return;
@@ -178,6 +178,7 @@ void check_counts(void)
     flow.reached[SHARED_PART] |= front->held_bytes < held;
     flow.reached[RESERVATION] |= reserved > 0;
     flow.reached[LANE_WAIT] |= !list_empty(&front->lanes[LANE_LARGE].queued);
+    flow.reached[EXPRESS_USED] |= front->lanes[LANE_EXPRESS].used > 0;
     flow.reached[HUGE_WAIT] |= !list_empty(&front->lanes[LANE_HUGE].queued);
 }
 
@@ -233,7 +234,7 @@ void check_all_arrived(void)
     require(failed <= front->calls_cut, "only a cut or an eviction fails a client");
     require(front->unread_bytes == 0 && front->held_bytes == 0 && front->reserved_bytes == 0 &&
                 list_empty(&front->readers) && list_empty(&front->holders) &&
-                list_empty(&front->shared),
+                list_empty(&front->shared) && front->pending_calls == 0,
             "all counts reach zero");
     for (unsigned i = 0; i < OUTPUT_LANES; i++)
         require(front->lanes[i].used == 0 && list_empty(&front->lanes[i].queued),

@@ -372,9 +372,12 @@ void client_request(struct client *client)
                (client->role == CONSUL_GET && idle)) {
         (void)client_get(client, draw_below(4) == 0 ? SMALL : BIG);
     } else if (client->role == CONSUL_TXN && idle) {
-        consul_put(&client->unsent, "txn",
-                   bytes_text("[{\"KV\":{\"Verb\":\"set\",\"Key\":\"other\",\"Value\":\"\"}},"
-                              "{\"KV\":{\"Verb\":\"get\",\"Key\":\"big\"}}]"));
+        char txn[160]; /* each client's reply differs, so that none is shared */
+        snprintf(txn, sizeof txn,
+                 "[{\"KV\":{\"Verb\":\"set\",\"Key\":\"other%td\",\"Value\":\"\"}},"
+                 "{\"KV\":{\"Verb\":\"get\",\"Key\":\"big\"}}]",
+                 client - flow.clients);
+        consul_put(&client->unsent, "txn", bytes_text(txn));
         (void)expect_values(client->channels, BIG, 1);
     } else if (client->role == REDIS_WORKER && idle) {
         buffer_print(&client->unsent, "XREADGROUP GROUP g%td c COUNT 100 STREAMS %s >\r\n",
@@ -397,7 +400,7 @@ static bool send_to(struct client *client, struct front_socket *socket)
     while (client->http2 != NULL && (more = nghttp2_session_mem_send(client->http2, &data)) > 0)
         buffer_append(&client->unsent, bytes_of(data, (size_t)more));
     size_t size = min_u64(client->unsent.size, FRONT_READ_SIZE);
-    if (size == 0 || (socket->stream.writing && socket->transport != &raw_transport))
+    if (size == 0 || (socket->stream.writing && socket->transport->read == NULL))
         return false;
     front_socket_receive(socket, bytes_of(client->unsent.data, size));
     buffer_consume(&client->unsent, size);

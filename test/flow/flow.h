@@ -9,7 +9,6 @@
 #include <nghttp2/nghttp2.h>
 
 #define KIB ((size_t)1024)
-#define BUDGET (2048 * KIB)
 #define CLIENTS_MAX 32
 #define CHANNELS_MAX 64
 #define LIST_LENGTH 24U /* of etcd's range of keys, and of Redis's queue */
@@ -59,6 +58,7 @@ enum pace {
 enum state {
     LANE_WAIT,
     HUGE_WAIT,
+    EXPRESS_USED,
     STALL_CUT,
     EVICTION,
     CALL_WINDOW_FULL,
@@ -113,6 +113,7 @@ struct flow {
     struct prng prng;
     uint64_t trace;
     bool scarce; /* the total is small enough to be reached */
+    size_t budget;
     size_t big_size;
     size_t requested; /* bytes, which bounds the cost of a seed */
     unsigned published[PROTOCOLS];

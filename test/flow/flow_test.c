@@ -13,7 +13,9 @@
 #define STEPS 400
 #define TICKS_MAX 48 /* well below the 60 s after which an idle or blocked socket is closed */
 #define REQUESTED_MAX (8192 * KIB)
-#define COVERING_SEEDS 100 /* a campaign of this size must reach every state */
+#define FROZEN_COUNT 22
+#define HEALTHY_TICKS_MAX 1 /* beside frozen clients */
+#define COVERING_SEEDS 100  /* a campaign of this size must reach every state */
 
 struct flow flow;
 static bool in_use[ROLES];
@@ -116,7 +118,7 @@ static void small_request_finishes(struct client *client)
     (void)client_serve(client);
     require(channel_complete(client, channel) || !client_connected(client),
             "a small request finishes at once");
-    if (client->role != REDIS_WORKER || list_empty(&flow.front->lanes[LANE_LARGE].queued))
+    if (client->role != REDIS_WORKER || !lanes_large_waiting(flow.front))
         return;
     client_request(client);
     (void)client_serve(client);
@@ -167,24 +169,33 @@ static void step(void)
 
 /* --- A seed ----------------------------------------------------------------------------------- */
 
-/* Most seeds have few roles and one common pace, because only a crowd reaches the limits. */
-static void open_clients(void)
+static void open_writers(void)
 {
     static const enum client_role writers[PROTOCOLS] = {ETCD_GET, REDIS_GET, ZOOKEEPER_GET,
                                                         CONSUL_GET};
+    memset(in_use, 0, sizeof in_use);
+    for (unsigned i = 0; i < PROTOCOLS; i++)
+        (void)client_open(writers[i]);
+}
+
+static enum client_role use_role(enum client_role role)
+{
+    if (!in_use[role])
+        store_values(role);
+    in_use[role] = true;
+    return role;
+}
+
+/* Most seeds have few roles and one common pace, because only a crowd reaches the limits. */
+static void open_clients(void)
+{
     enum client_role roles[6];
     unsigned roles_count = draw_below(2) == 0 ? 1 : 1 + draw_below(COUNT_OF(roles));
     unsigned count = draw_below(3) == 0 ? 3 : 8 + draw_below(CLIENTS_MAX - PROTOCOLS - 7);
     unsigned common_pace = draw_below(PACES);
-    memset(in_use, 0, sizeof in_use);
-    for (unsigned i = 0; i < PROTOCOLS; i++)
-        (void)client_open(writers[i]);
-    for (unsigned i = 0; i < roles_count; i++) {
-        roles[i] = (enum client_role)draw_below(ROLES);
-        if (!in_use[roles[i]])
-            store_values(roles[i]);
-        in_use[roles[i]] = true;
-    }
+    open_writers();
+    for (unsigned i = 0; i < roles_count; i++)
+        roles[i] = use_role((enum client_role)draw_below(ROLES));
     while (count-- > 0) {
         struct client *client = client_open(roles[draw_below(roles_count)]);
         client->pace = (enum pace)(draw_below(2) == 0 ? common_pace : draw_below(PACES));
@@ -217,11 +228,22 @@ static void everyone_reads(void)
     }
 }
 
+static uint64_t finish_seed(void)
+{
+    everyone_reads();
+    check_all_arrived();
+    check_memory();
+    while (flow.clients_count > 0)
+        client_close(&flow.clients[--flow.clients_count]);
+    server_close();
+    return flow.trace;
+}
+
 /* Returns the hash of the trace. */
 static uint64_t run_seed(uint64_t seed)
 {
     static const size_t big_sizes[] = {100 * KIB, 200 * KIB, 300 * KIB, 400 * KIB, 600 * KIB};
-    flow = (struct flow){.seed = seed, .prng = prng_seed(seed)};
+    flow = (struct flow){.seed = seed, .prng = prng_seed(seed), .budget = 2048 * KIB};
     flow.scarce = draw_below(4) == 0;
     flow.big_size = big_sizes[draw_below(COUNT_OF(big_sizes))];
     server_open(seed % 2 == 0, flow.scarce ? (128 + draw_below(768)) * KIB : 0);
@@ -232,13 +254,63 @@ static uint64_t run_seed(uint64_t seed)
             request(&flow.clients[c], 1);
         step();
     }
-    everyone_reads();
-    check_all_arrived();
-    check_memory();
-    while (flow.clients_count > 0)
-        client_close(&flow.clients[--flow.clients_count]);
-    server_close();
-    return flow.trace;
+    return finish_seed();
+}
+
+/* --- A frozen crowd --------------------------------------------------------------------------- */
+
+static enum client_role draw_large_reader(void)
+{
+    static const enum client_role roles[] = {ETCD_GET,      ETCD_TXN,   ETCD_WATCH, REDIS_GET,
+                                             ZOOKEEPER_GET, CONSUL_GET, CONSUL_TXN};
+    return use_role(roles[draw_below(COUNT_OF(roles))]);
+}
+
+static const struct channel *request_large(struct client *client)
+{
+    if (client->role == ETCD_TXN || client->role == ETCD_WATCH || client->role == CONSUL_TXN)
+        client_request(client);
+    else
+        (void)client_get(client, BIG);
+    (void)client_send(client);
+    return &client->channels[client->channels_count - 1];
+}
+
+static void require_served_soon(struct client *client)
+{
+    const struct channel *channel = request_large(client);
+    for (unsigned ticks = 0; (void)client_serve(client), !channel_complete(client, channel);
+         ticks++) {
+        require(ticks < HEALTHY_TICKS_MAX, "a healthy client does not wait for frozen ones");
+        advance_time(1);
+    }
+}
+
+/* Clients of two kinds ask for twice the large lane and freeze. Healthy ones come at any time. */
+static void run_frozen_crowd(uint64_t seed)
+{
+    flow = (struct flow){
+        .seed = seed, .prng = prng_seed(seed), .budget = 8192 * KIB, .big_size = 600 * KIB};
+    server_open(seed % 2 == 0, 0);
+    open_writers();
+    const enum client_role roles[] = {draw_large_reader(), draw_large_reader()};
+    struct client *frozen = clients_end();
+    for (unsigned i = 0; i < FROZEN_COUNT; i++)
+        (void)client_open(roles[draw_below(COUNT_OF(roles))]);
+    struct client *healthy = clients_end();
+    while (flow.clients_count < CLIENTS_MAX)
+        (void)client_open(draw_large_reader());
+    for (struct client *client = frozen; client < healthy; client++) {
+        client->pace = STALLED;
+        client->may_be_cut = true;
+        (void)request_large(client);
+    }
+    advance_time(1);
+    for (struct client *client = healthy; client < clients_end(); client++) {
+        require_served_soon(client);
+        advance_time(draw_below(6));
+    }
+    (void)finish_seed();
 }
 
 /* --- The campaign ----------------------------------------------------------------------------- */
@@ -255,6 +327,7 @@ static void invariants_hold_for_every_seed(void **state)
 {
     static const char *const names[STATES] = {"a wait for the large lane",
                                               "a wait for the huge lane",
+                                              "the express lane",
                                               "a stall cut",
                                               "an eviction",
                                               "a full call window",
@@ -273,6 +346,8 @@ static void invariants_hold_for_every_seed(void **state)
             require(run_seed(first + i) == trace, "one seed has one trace");
         for (unsigned s = 0; s < STATES; s++)
             reached[s] += flow.reached[s];
+        if ((first + i) % 5 == 0)
+            run_frozen_crowd(first + i);
     }
     running = false;
     for (unsigned s = 0; s < STATES; s++) {

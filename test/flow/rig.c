@@ -67,7 +67,7 @@ void server_open(bool mailboxes, size_t total)
                                   .loop = &server.loop,
                                   .replica = rig.replica,
                                   .mem = &flow.mem,
-                                  .output_bytes_max = BUDGET,
+                                  .output_bytes_max = flow.budget,
                                   .unread_bytes_max = total};
     server.consul = consul_front_new(&flow.mem, &consul, &error);
     ensure(front_open(&config, &error, &flow.front) == STATUS_OK);

@@ -282,7 +282,7 @@ def renewal_beside_reads(check, member):
 
 
 def zookeeper_waits(check, member):
-    """Its read is in the middle of the queue, so it waits for 5 s or more."""
+    """Its read is in the middle of the queue, and a later client that does not read gets the trial. So it waits for 5 s or more."""
     txn = api.TxnRequest(success=[api.RequestOp(request_range=api.RangeRequest(key=b"big"))] * 8)
     _, request, _ = grpc_call(member, "/etcdserverpb.KV/Txn", txn)
     zookeeper = jute.Connection(member.zk_port, timeout=4000)
@@ -290,6 +290,7 @@ def zookeeper_waits(check, member):
     cluster.wait_until("the budget is in use", lambda: metric(member, "held_bytes") > 15 * SIZE)
     zookeeper.send(("getData", "/big", False), ("ping",))
     deaf += [connect(member.client_port, request.replace(WIDE, http2.START)) for _ in range(6)]
+    deaf.append(connect(member.client_port, resp.encode("XREAD STREAMS big big big big 0 0 0 0")))
     check.equal("a ZooKeeper client that waits for the budget gets ping replies", zookeeper.packet().read(4), struct.pack(">i", -2))
     for client in deaf:
         client.close()

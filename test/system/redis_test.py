@@ -215,7 +215,7 @@ def check_greed(check, member):
     check("a range that is too large says what to do", "COUNT" in c("XRANGE big - +").text)
     check("XREAD gives a part instead", 0 < len(ids(c("XREAD STREAMS big 0"))) < 90)
     before = metric(member, "calls_cut_total")
-    deaf = [Client(member.client_port).send(*["XRANGE big - + COUNT 80"] * 100) for _ in range(4)]
+    deaf = [Client(member.client_port).send(*[f"XRANGE big - + COUNT {80 - n}"] * 100) for n in range(4)]  # equal replies are shared
     cluster.wait_until("clients that do not read are cut off", lambda: metric(member, "calls_cut_total") > before)
     check("what waits for them stays within the budget", metric(member, "held_bytes") <= 16 << 20)
     for one in deaf:

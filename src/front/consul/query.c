@@ -219,7 +219,8 @@ static void send_read(struct query *query, uint64_t index, const struct answer *
 
 static bool fits_budget(struct query *query, const struct answer *answer)
 {
-    return query->endpoint->local || call_await_budget(query->call, answer->body.size);
+    const struct buffer *sent = answer->compressed.size > 0 ? &answer->compressed : &answer->body;
+    return query->endpoint->local || call_await_budget_for(query->call, buffer_bytes(sent));
 }
 
 /* False: the response waits for the output budget. */

@@ -42,7 +42,8 @@ struct watch_stream {
     struct buffer later; /* a request that came meanwhile */
     int64_t id_next;
     bool progress_asked;
-    struct timer tick; /* progress notifications */
+    struct timer tick;   /* progress notifications */
+    struct id_node *due; /* the next watch that the last tick has yet to visit; or NULL */
 };
 
 /* Stored in its watcher's allocation (store/watch.h). */
@@ -186,12 +187,25 @@ static struct watch_batch batch_trim(struct watch_batch *batch, uint64_t bytes_m
     return (struct watch_batch){0};
 }
 
+/* Events that another watch holds already need no budget. False: the call is woken later. */
+static bool await_events(struct call *call, const struct watch_batch *batch)
+{
+    uint64_t size = watch_events_size(batch);
+    const struct watch_events *events =
+        call_would_share(call, size)
+            ? watch_cache_get(&etcd_of(call->front)->watch_cache, front_store(call->front), batch)
+            : NULL;
+    return events != NULL
+               ? call_await_budget_for(call, watch_events_encoded(events, 0, events->count))
+               : call_await_budget(call, size);
+}
+
 /* What is not sent now is read again later. */
 static void send_batch(struct watch *watch, struct watch_batch *batch)
 {
     struct call *call = watch->stream->call;
     struct watch_batch rest = batch_trim(batch, batch_bytes(call), true);
-    if (call_await_budget(call, watch_events_size(batch)))
+    if (await_events(call, batch))
         send_events(watch, batch);
     else
         rest = *batch;
@@ -254,7 +268,7 @@ static void large_step(struct call *call, struct watch_large *large)
     struct watch_batch rest = batch_trim(&batch, bytes_max, false);
     if (rest.count > 0)
         large->position = (struct watch_position){from.revision, .sub = rest.events[0].sub};
-    if (large->measured && !call_await_budget(call, watch_events_size(&batch))) {
+    if (large->measured && !await_events(call, &batch)) {
         large->position = from;
         return;
     }
@@ -288,6 +302,8 @@ static void watch_dequeue(struct watch *watch)
 static void watch_drop(struct watch *watch)
 {
     struct watch_stream *stream = watch->stream;
+    if (stream->due == &watch->id)
+        stream->due = id_tree_next(&stream->watches, stream->due);
     id_tree_remove(&stream->watches, &watch->id);
     watch_dequeue(watch);
     call_return_shared(stream->call, 1);
@@ -391,6 +407,23 @@ static void stream_answer_progress(struct watch_stream *stream)
     notify(stream->call, (struct notice){.id = ID_NONE});
 }
 
+/* Continues the notifications of the last tick. If the output is full, the call is woken later. A
+ * cancellation meanwhile can move another watch in the tree, which then waits for the next tick. */
+static void stream_notify_due(struct watch_stream *stream)
+{
+    struct call *call = stream->call;
+    while (stream->due != NULL && stream->large.watch == NULL && !call->finished) {
+        struct watch *watch = watch_of(stream->due);
+        if (watch->progress_notify && watch->quiet && watch_current(watch)) {
+            if (!await_notice(call))
+                return;
+            notify(call, (struct notice){.id = watch->id.id});
+        }
+        watch->quiet = true;
+        stream->due = id_tree_next(&stream->watches, stream->due);
+    }
+}
+
 /* Handles the request that arrived while a large revision was being sent. False: it still waits. */
 static bool stream_catch_up(struct watch_stream *stream)
 {
@@ -426,6 +459,7 @@ static void call_watch_woken(struct call *call)
         return;
     if (stream->later.size > 0 && (!stream_catch_up(stream) || call->finished))
         return;
+    stream_notify_due(stream);
     for (unsigned i = 0; i < PULLS_PER_WAKE && !list_empty(&stream->ready);) {
         if (call->finished || !call_await_space(call))
             return; /* continues when the output has drained */
@@ -454,15 +488,9 @@ static void stream_set_tick(struct watch_stream *stream)
 static void on_tick(struct timer *timer)
 {
     struct watch_stream *stream = container_of(timer, struct watch_stream, tick);
-    struct id_node *at = NULL;
-    while (stream->large.watch == NULL && (at = id_tree_next(&stream->watches, at)) != NULL) {
-        struct watch *watch = watch_of(at);
-        if (!watch->progress_notify)
-            continue;
-        if (watch->quiet && call_can_write(stream->call) && watch_current(watch))
-            notify(stream->call, (struct notice){.id = at->id});
-        watch->quiet = true;
-    }
+    if (stream->due == NULL)
+        stream->due = id_tree_next(&stream->watches, NULL);
+    stream_notify_due(stream);
     stream_set_tick(stream);
 }
 

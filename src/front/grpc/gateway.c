@@ -150,6 +150,7 @@ static void json_call_new(struct stream *stream)
     timer_init(&json->stall, NULL);
     framing_init(&rpc_of(stream)->framing, io->mem, json_request_max(io->front));
     stream->ignores_certificate = true; /* a browser presents its certificate for any page */
+    stream->converts_output = true;
     rpc_of(stream)->json = json;
 }
 

@@ -14,6 +14,7 @@
 #define PINGS_PER_SECOND 10U
 #define RESET_EARLY_NS SECOND /* a call that has waited longer may be cancelled freely */
 #define ACKS_WAITING_MAX 1000U
+#define QUEUED_FRAMES_MAX 256U /* behind a blocked write; then reading pauses */
 #define SETTINGS_ENTRIES_MAX 32U
 /* After the keepalive timeout, so that a loop that was stalled reads the answer first. */
 #define KEEPALIVE_GRACE_MS 10
@@ -98,7 +99,7 @@ static void on_keepalive(struct timer *timer)
     const struct front_config *config = &io->front->config;
     uint64_t silent_ms = uv_now(io->loop) - http2->heard_ms;
     if (socket->stream.writing || io->waiting) {
-        keepalive_restart(http2); /* the socket is not being read, so silence proves nothing */
+        keepalive_restart(http2); /* no ping would leave, or its answer would not be read */
     } else if (silent_ms < config->keepalive_interval_ms) {
         timer_set(&io->timers, timer, config->keepalive_interval_ms - silent_ms);
     } else if (http2->silence == SILENCE_NONE) {
@@ -190,7 +191,8 @@ static int on_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *
             rpc_half_close(rpc);
         break;
     case NGHTTP2_SETTINGS:
-        timer_clear(&http2->socket->io->timers, &http2->socket->timer); /* the handshake is over */
+        if (http2->socket->timer_limit == LIMIT_HANDSHAKE)
+            timer_clear(&http2->socket->io->timers, &http2->socket->timer);
         break;
     case NGHTTP2_RST_STREAM:
         on_reset(http2, rpc);
@@ -253,7 +255,7 @@ static int on_send_data(nghttp2_session *nghttp2, nghttp2_frame *frame, const ui
     struct http2 *http2 = user;
     struct rpc *rpc = source->ptr;
     struct buffer *gather = &http2->socket->io->gather;
-    if (gather->size >= FRONT_GATHER_SIZE)
+    if (gather->size >= http2->socket->write_max)
         return NGHTTP2_ERR_WOULDBLOCK;
     ensure(frame->data.padlen == 0); /* padding is never requested */
     struct bytes data = bytes_of(stream_unsent(&rpc->call.stream).data, size);
@@ -423,6 +425,7 @@ static void http2_open(struct front_socket *socket)
     struct io_thread *io = socket->io;
     struct http2 *http2 = socket->state = mem_zero(io->mem, sizeof *http2);
     http2->socket = socket;
+    socket->session->answers_pings = true;
     http2->filter.left = NGHTTP2_CLIENT_MAGIC_LEN;
     http2->resets = RESETS_BURST;
     http2->pings = PINGS_BURST;
@@ -452,6 +455,15 @@ static void http2_close(struct front_socket *socket)
     mem_free(socket->io->mem, http2, sizeof *http2);
 }
 
+/* On a slow link one write can take longer than a lease's TTL, so renewals are read meanwhile. */
+static void http2_read(struct front_socket *socket, bool allowed)
+{
+    const struct http2 *http2 = socket->state;
+    bool full = socket->stream.writing &&
+                nghttp2_session_get_outbound_queue_size(http2->nghttp2) >= QUEUED_FRAMES_MAX;
+    (void)net_stream_read(&socket->stream, allowed && !full && !socket->close_due);
+}
+
 static void http2_input(struct front_socket *socket, struct bytes bytes)
 {
     struct http2 *http2 = socket->state;
@@ -466,6 +478,8 @@ static void http2_input(struct front_socket *socket, struct bytes bytes)
             log_http2_error(http2, nghttp2_strerror((int)taken));
         socket->ending |= taken < 0 || (size_t)taken != part.size || http2->abused;
     }
+    if (socket->stream.writing)
+        http2_read(socket, !socket->io->waiting);
     front_socket_touch(socket);
 }
 
@@ -474,7 +488,7 @@ static bool http2_output(struct front_socket *socket)
     struct http2 *http2 = socket->state;
     nghttp2_session *nghttp2 = http2->nghttp2;
     struct buffer *gather = &socket->io->gather;
-    while (gather->size < FRONT_GATHER_SIZE) {
+    while (gather->size < socket->write_max) {
         const uint8_t *data;
         ssize_t size = nghttp2_session_mem_send(nghttp2, &data);
         if (size < 0) {
@@ -536,6 +550,7 @@ static const struct transport http2_transport = {.recognize = http2_recognize,
                                                  .close = http2_close,
                                                  .check_uploads = http2_check_uploads,
                                                  .stop = http2_stop,
+                                                 .read = http2_read,
                                                  .is_operator = http2_is_operator,
                                                  .written = keepalive_heard};
 

@@ -95,8 +95,20 @@ bool call_begin_message(struct call *call, uint64_t size)
 
 void call_send(struct call *call, const ProtobufCMessage *message, struct bytes fields)
 {
-    if (!call->finished)
-        call_pack(call, message, protobuf_c_message_get_packed_size(message), fields);
+    if (call->finished)
+        return;
+    size_t packed = protobuf_c_message_get_packed_size(message);
+    if (!call_would_share(call, fields.size)) {
+        call_pack(call, message, packed, fields);
+        return;
+    }
+    /* The message differs between calls, and the fields may not. */
+    uint8_t *at = call_begin_message(call, packed + fields.size) ? call_extend(call, packed) : NULL;
+    if (at == NULL)
+        return;
+    (void)protobuf_c_message_pack(message, at);
+    call_push(call);
+    call_write(call, fields);
 }
 
 void call_reply(struct call *call, const ProtobufCMessage *message)

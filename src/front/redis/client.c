@@ -165,7 +165,7 @@ void redis_send(struct redis_request *request)
         return;
     }
     if (out->bytes.failed)
-        redis_fail(request, redis_too_much);
+        redis_fail_too_large(request);
     if (request->error != NULL)
         redis_write_error(request, redis_out(client));
     meter_output(client->call, &request->meter, out->bytes.size);
@@ -504,7 +504,7 @@ static void run_within_budget(struct redis_request *request)
     redis_run(request);
     if (client->next == request && has_flag(request, REDIS_READ) && request->error == NULL &&
         !answer->failed)
-        request->postponed = !call_await_budget(client->call, answer->size);
+        request->postponed = !call_await_budget_for(client->call, buffer_bytes(answer));
 }
 
 /* Starts, queues or answers `next`. Returns false if it must wait. */

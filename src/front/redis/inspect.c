@@ -54,9 +54,9 @@ static bool next_consumer(struct redis_request *request, const struct group_info
                           struct consumer_info *consumer, uint64_t *ret_pending)
 {
     const struct keyspace *streams = redis_streams(request);
-    if (!redis_spend(request, REDIS_WORK_SEARCH) ||
-        !streams_consumer_next(streams, group, consumer->number == 0 ? NULL : &consumer->name,
-                               consumer))
+    if (!streams_consumer_next(streams, group, consumer->number == 0 ? NULL : &consumer->name,
+                               consumer) ||
+        !redis_spend(request, REDIS_WORK_NAME))
         return false;
     *ret_pending = streams_consumer_pending(streams, group, consumer->number);
     return true;
@@ -87,7 +87,7 @@ static void write_pending(struct redis_request *request, const struct group_info
     while (count < most && streams_pendings_next(streams, group, &walk, &pending) &&
            examine(request, query.consumer == 0 ? 1 : REDIS_WORK_SEARCH)) {
         uint64_t idle = streams_idle(&pending, now);
-        if (idle >= query.idle_ms && redis_spend(request, 2)) {
+        if (idle >= query.idle_ms && redis_spend(request, REDIS_WORK_NAME)) {
             int64_t time = query.full ? time_of_day(idle) : (int64_t)idle;
             int64_t never = query.full ? 0 : -1; /* for an entry without an owner */
             resp_header(out, RESP_ARRAY, with_owner ? 4 : 3);
@@ -118,7 +118,7 @@ static void write_owners(struct redis_request *request, const struct group_info 
     struct consumer_info *owners = NULL;
     size_t count = 0;
     for (uint64_t number = 0;
-         streams_owner_next(streams, group, &number) && redis_spend(request, REDIS_WORK_SEARCH);) {
+         streams_owner_next(streams, group, &number) && redis_spend(request, REDIS_WORK_NAME);) {
         owners = arena_more(arena, owners, count, sizeof *owners);
         owners[count++] = (struct consumer_info){
             .name = streams_consumer_name(streams, group, number), .number = number};
@@ -239,8 +239,8 @@ static void write_groups(struct redis_request *request, const struct stream_info
     struct group_info group;
     resp_header(out, RESP_ARRAY, (int64_t)stream->groups);
     for (const struct bytes *after = NULL;
-         redis_spend(request, REDIS_WORK_SEARCH) &&
-         streams_group_next(redis_streams(request), stream, after, &group);
+         streams_group_next(redis_streams(request), stream, after, &group) &&
+         redis_spend(request, REDIS_WORK_NAME);
          after = &group.name) {
         begin_named(out, full != NULL ? 7 : 6, group.name);
         if (full == NULL) {
@@ -382,7 +382,8 @@ bool redis_list_name(struct redis_request *request, struct bytes pattern, struct
                      struct resp *out)
 {
     bool listed = examine(request, 1 + min_u64(pattern.size * name.size, GLOB_STEPS_MAX) / 64) &&
-                  glob_matches(pattern, name) && may_list(request, name) && redis_spend(request, 2);
+                  glob_matches(pattern, name) && may_list(request, name) &&
+                  redis_spend(request, REDIS_WORK_NAME);
     if (listed)
         resp_bulk(out, name);
     return listed;

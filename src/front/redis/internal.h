@@ -22,6 +22,7 @@
 /* The work limit of one reply, in entries read sequentially; and the cost of one search. */
 #define REDIS_WORK_MAX 25000u
 #define REDIS_WORK_SEARCH 5u
+#define REDIS_WORK_NAME 2u /* of listing a stream, a group, a consumer or a pending entry */
 /* The rows that one reply may skip. This bounds the time for which it occupies the core thread. */
 #define REDIS_SKIPS_MAX 500000u
 
@@ -267,7 +268,7 @@ void redis_dismiss(struct redis_client *client);
 /* --- words.c: arguments and errors. Parsing continues harmlessly after an error. -------------- */
 
 extern const char redis_syntax[], redis_arity[], redis_subcommand_syntax[], redis_no_key[],
-    redis_no_group[], redis_no_group_for_key[], redis_too_much[], redis_busy[];
+    redis_no_group[], redis_no_group_for_key[], redis_busy[];
 
 /* These record the request's first error, and always return false. */
 bool redis_fail(struct redis_request *request, const char *error);
@@ -279,6 +280,8 @@ bool redis_succeeded(struct redis_request *request, enum status status, bool wri
 void redis_write_error(const struct redis_request *request, struct resp *out);
 /* Charges work to the current reply. Beyond the limit, sets an error and returns false. */
 bool redis_spend(struct redis_request *request, uint64_t work);
+/* Fails the request, with a remedy that its command has. */
+void redis_fail_too_large(struct redis_request *request);
 /* Compares ignoring case. `lower` must be in lower case. */
 bool word_is(struct bytes word, const char *lower);
 /* The number of words left to parse; 0 after an error. */

@@ -11,7 +11,6 @@ const char redis_no_group[] = "NOGROUP No such key '%1' or consumer group '%2'";
 const char redis_no_group_for_key[] = "NOGROUP No such consumer group '%3' for key name '%2'";
 const char redis_subcommand_syntax[] =
     "ERR unknown subcommand or wrong number of arguments for '%1'. Try %U HELP.";
-const char redis_too_much[] = "ERR the reply is too large: request less, for example with COUNT";
 const char redis_busy[] = "TRYAGAIN too many requests; nothing was changed";
 static const char no_memory[] = "OOM command not allowed when used memory > 'maxmemory'.";
 static const char too_large[] = "ERR too large: a name is limited to 1024 bytes, and a request or "
@@ -128,12 +127,46 @@ void redis_write_error(const struct redis_request *request, struct resp *out)
     resp_line(out, RESP_ERROR, bytes_of(buffer, text.size));
 }
 
+#define TOO_LARGE "ERR the reply is too large"
+#define USE_COUNT TOO_LARGE ": request less, for example with COUNT"
+
+void redis_fail_too_large(struct redis_request *request)
+{
+    static const char *const remedies[][2] = {
+        {"xrange", USE_COUNT},
+        {"xrevrange", USE_COUNT},
+        {"xread", USE_COUNT},
+        {"xreadgroup", USE_COUNT},
+        {"xautoclaim", USE_COUNT},
+        {"scan", USE_COUNT},
+        {"xclaim", TOO_LARGE ": name fewer IDs, or use JUSTID"},
+        {"xpending", TOO_LARGE ": give a range of IDs, and a count of at most 12500"},
+        {"xinfo|stream", TOO_LARGE ": use a smaller COUNT, or leave out FULL"},
+        {"xinfo|groups", TOO_LARGE ": delete unused groups with XGROUP DESTROY"},
+        {"xinfo|consumers", TOO_LARGE ": delete unused consumers with XGROUP DELCONSUMER"},
+        {"keys", TOO_LARGE ": use a narrower pattern, or SCAN"},
+        {"pubsub|channels", TOO_LARGE ": use a narrower pattern"},
+        {"pubsub|shardchannels", TOO_LARGE ": use a narrower pattern"},
+        {"pubsub|numsub", TOO_LARGE ": name fewer channels"},
+        {"pubsub|shardnumsub", TOO_LARGE ": name fewer channels"},
+    };
+    const char *error = TOO_LARGE;
+    for (size_t i = 0; request->command != NULL && i < COUNT_OF(remedies); i++) {
+        if (strcmp(request->command->name, remedies[i][0]) == 0)
+            error = remedies[i][1];
+    }
+    redis_fail(request, request->queued ? TOO_LARGE ": the commands of a transaction share one "
+                                                    "limit, so read less in each transaction"
+                                        : error);
+}
+
 bool redis_spend(struct redis_request *request, uint64_t work)
 {
     struct redis_client *client = request->client;
     client->work += work;
-    if (client->work > REDIS_WORK_MAX || client->front->out.bytes.failed)
-        redis_fail(request, redis_too_much);
+    /* Finding the stream does not reduce the number of entries that a reply may have. */
+    if (client->work > REDIS_WORK_MAX + REDIS_WORK_SEARCH || client->front->out.bytes.failed)
+        redis_fail_too_large(request);
     return request->error == NULL;
 }
 

@@ -17,6 +17,7 @@ void call_init(struct call *call, struct front *front)
     list_init(&call->holding);
     list_init(&call->lasting);
     list_init(&call->deferred);
+    list_init(&call->trial);
     request_init(&call->request, NULL);
 }
 
@@ -266,6 +267,16 @@ void call_message(struct call *call, struct bytes message)
         call_next(call);
 }
 
+/* The answer to a ping of the handler, of the lanes, or of both. */
+static void call_on_alive(struct call *call)
+{
+    bool asked = call->pinged;
+    call->pinged = false;
+    express_on_alive(call);
+    if (asked && !call->finished)
+        call_method(call)->alive(call);
+}
+
 void call_on_event(struct call *call, enum io_event event, struct bytes bytes)
 {
     switch (event) {
@@ -292,8 +303,7 @@ void call_on_event(struct call *call, enum io_event event, struct bytes bytes)
         output_delivering(call->stream.session);
         break;
     case EVENT_ALIVE:
-        if (!call->finished)
-            call_method(call)->alive(call);
+        call_on_alive(call);
         break;
     case EVENT_CANCELLED:
         output_drop_held(call);
@@ -321,6 +331,7 @@ void call_resume(struct call *call)
 
 void call_ping(struct call *call)
 {
+    call->pinged = true;
     call_send_action(call, (struct mail){.kind = ACTION_PING}, BYTES_EMPTY);
 }
 

@@ -48,13 +48,18 @@ struct call {
     size_t reserved;             /* for the response to its write */
     uint64_t stall_mark;         /* the connection's progress at the last check */
     unsigned stall_checks;
-    bool reserved_in_lane;   /* and not only of its connection's window */
-    size_t message_size;     /* of the current message */
-    uint8_t *message;        /* a copy of it, while it waits for a linearizable state */
-    struct blob *compressed; /* a message that waits for a later loop iteration */
-    struct list deferred;    /* in front->deferred while it does */
-    struct request request;  /* its replica request in progress, if any */
-    call_then_fn then;       /* the continuation of that request */
+    bool pinged;                       /* its handler waits for method->alive */
+    struct output_lane *queue;         /* the lane for which it waits, or has waited last */
+    struct output_lane *lane;          /* that has admitted its next held output; or NULL */
+    struct output_lane *reserved_lane; /* NULL: it has reserved only of its connection's window */
+    uint64_t ticket;                   /* of its wait in a lane, or of its trial */
+    struct list trial;                 /* in front->trials */
+    size_t message_size;               /* of the current message */
+    uint8_t *message;                  /* a copy of it, while it waits for a linearizable state */
+    struct blob *compressed;           /* a message that waits for a later loop iteration */
+    struct list deferred;              /* in front->deferred while it does */
+    struct request request;            /* its replica request in progress, if any */
+    call_then_fn then;                 /* the continuation of that request */
     call_then_fn again;      /* runs instead of method->woken when the call is next woken */
     size_t wanted;           /* the size of its response while it waits in a lane; otherwise 0 */
     call_applied_fn applied; /* used if `then` is NULL */
@@ -227,10 +232,12 @@ uint64_t response_bytes_max(const struct front *front);
  * applied and only its response is lost. */
 bool response_too_large(struct front *front, const struct command *command);
 
+/* Calls that hold the same large output share one copy, if call_would_share allows it. */
 void call_write(struct call *call, struct bytes bytes);
-/* For output that cannot wait, and that many calls get alike. If it is held, they share one copy.
- */
+/* For output of any size that cannot wait, and that many calls get alike. It is always shared. */
 void call_write_shared(struct call *call, struct bytes bytes);
+/* Would call_write hold output of this size, in a form that other calls can share? */
+bool call_would_share(const struct call *call, size_t size);
 /* Writes without a copy: call_extend returns space, or NULL if the call has ended. Fill the space,
  * then call call_push. */
 uint8_t *call_extend(struct call *call, size_t size);
@@ -256,6 +263,8 @@ bool call_await_space(struct call *call);
  * when the call is woken, in method->woken or call->again. Only a response that would be held waits
  * for other connections. */
 bool call_await_budget(struct call *call, size_t size);
+/* The same for bytes that will go to call_write. They need no budget if they are held already. */
+bool call_await_budget_for(struct call *call, struct bytes bytes);
 /* False: call_await_budget would admit any response, so its size need not be estimated. */
 bool output_budget_in_use(const struct front *front);
 /* Reserves the budget for the response to a write, in place of an earlier reservation. False: the

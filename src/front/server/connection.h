@@ -2,7 +2,7 @@
  * the interface for transports, which parse and produce the bytes of a protocol.
  *
  * A socket has at most one write in progress, and is not read meanwhile. So a client that does not
- * read its responses cannot send more requests. (raw.c is the exception, within the input budget.)
+ * read its responses cannot send more requests. A transport with `read` has its own bound instead.
  */
 #ifndef SYNOD_FRONT_SERVER_CONNECTION_H
 #define SYNOD_FRONT_SERVER_CONNECTION_H
@@ -31,8 +31,9 @@ struct transport {
     /* Sets socket->state. The session exists already. */
     void (*open)(struct front_socket *socket);
     void (*input)(struct front_socket *socket, struct bytes bytes);
-    /* Appends up to about FRONT_GATHER_SIZE bytes to io->gather. Called only while no write is in
-     * progress. False: close the connection once this output is written. */
+    /* Appends to io->gather: about socket->write_max bytes if it has a choice, and up to about
+     * FRONT_GATHER_SIZE. Called only while no write is in progress. False: close the connection
+     * once this output is written. */
     bool (*output)(struct front_socket *socket);
     /* Frees socket->state. All streams are gone already. */
     void (*close)(struct front_socket *socket);
@@ -79,6 +80,9 @@ struct front_socket {
     struct timer timer;                /* handshake, idle or write timeout */
     enum limit timer_limit;            /* which of these it is */
     size_t unsent;                     /* bytes of the pending write when the timer was set */
+    uint32_t write_max;                /* smaller on a slow link */
+    uint32_t blocked_size;             /* of the pending write */
+    uint64_t blocked_ms;               /* when it began */
     struct timer stall_timer;          /* runs while a request may be unfinished */
     struct packet_cursor {             /* for record_per_packet: a packet can span several writes */
         uint32_t left;                 /* bytes of its body, once the header is complete */
@@ -140,7 +144,8 @@ struct front_session {
     bool of_operator; /* see transport.is_operator */
     uint64_t number;  /* unique in this process, from 1 */
     uint16_t remote_port;
-    bool secure; /* TLS */
+    bool secure;        /* TLS */
+    bool answers_pings; /* its transport has them */
 
     struct list streams;
     struct load_row *client_row; /* core only: the rows that it has used last; or NULL */
@@ -212,6 +217,7 @@ struct stream {
     int64_t foreign_lease;       /* of its last command (fence_foreign_lease) */
     bool scoped;                 /* a proxy sent it */
     bool ignores_certificate;    /* the client certificate does not authenticate this call */
+    bool converts_output;        /* its transport collects each message, within the input budget */
 
     _Atomic bool awaits_input; /* raw: the core holds the first part of a large request */
     bool held;                 /* a message is with the core, and the next one must wait */

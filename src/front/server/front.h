@@ -34,9 +34,10 @@
 
 /* What waits for the output budget (lanes.c). */
 enum {
-    LANE_LARGE,  /* responses of up to a quarter of the budget */
-    LANE_HUGE,   /* larger ones */
-    LANE_ORDERS, /* the orders of sorted ranges */
+    LANE_LARGE,   /* responses of up to a quarter of the budget */
+    LANE_EXPRESS, /* the same, for clients that are probably not frozen */
+    LANE_HUGE,    /* larger ones */
+    LANE_ORDERS,  /* the orders of sorted ranges */
     OUTPUT_LANES
 };
 
@@ -81,6 +82,10 @@ struct front {
     struct call *admitted;                  /* the call from such a queue that runs */
     struct timer stall_timer;               /* finds the clients that keep those queues waiting */
     unsigned waiting_checks;                /* by that timer, since the queues were last empty */
+    uint64_t tickets;                       /* numbers the waits and trials (express.c) */
+    uint64_t tickets_checked;               /* that number at the last check */
+    struct list trials;                     /* calls with an unfinished trial, oldest first */
+    size_t pending_calls;                   /* calls with held output */
     uint64_t reserved_bytes;                /* for the responses to all writes */
     struct list readers;            /* sessions with unread output, least recently read first */
     uint64_t unread_bytes;          /* of those sessions, in streams and blocked writes */

@@ -12,6 +12,7 @@
  * for each call. Such a part has no spare capacity. */
 struct part {
     struct list link; /* in front->shared, if calls may share it */
+    struct output_lane *lane;
     size_t holders;
     size_t size;
     size_t capacity;
@@ -37,12 +38,12 @@ static size_t part_cost(const struct part *part)
     return sizeof *part + part->capacity;
 }
 
-static struct part *part_new(struct front *front, size_t capacity)
+static struct part *part_new(const struct call *call, size_t capacity)
 {
-    struct part *part = mem_alloc(front->mem, sizeof *part + capacity);
-    *part = (struct part){.capacity = capacity};
+    struct part *part = mem_alloc(call->front->mem, sizeof *part + capacity);
+    *part = (struct part){.lane = lane_of_part(call, capacity), .capacity = capacity};
     list_init(&part->link);
-    lane_for(front, capacity)->used += capacity;
+    part->lane->used += capacity;
     return part;
 }
 
@@ -61,6 +62,7 @@ static void append_part(struct call *call, struct part *part)
     if (call->pending == NULL) {
         call->pending = mem_zero(call->front->mem, sizeof *call->pending);
         buffer_init(&call->pending->parts, call->front->mem, INT32_MAX);
+        call->front->pending_calls++;
         call_unreserve(call);
     }
     buffer_append(&call->pending->parts, bytes_of((const void *)&part, sizeof(void *)));
@@ -83,7 +85,7 @@ static void drop_first_part(struct call *call, struct held_output *pending)
         front->held_bytes += part_cost(part);
         return;
     }
-    lane_for(front, part->capacity)->used -= part->capacity;
+    part->lane->used -= part->capacity;
     list_remove(&part->link);
     mem_free(front->mem, part, part_cost(part));
 }
@@ -98,7 +100,7 @@ uint8_t *held_extend(struct call *call, size_t size)
         size_t least = last != NULL && list_empty(&last->link) && last->capacity <= PART_JOINED_MAX
                            ? min_u64(2 * last->capacity, PART_JOINED_MAX)
                            : PART_MIN;
-        last = part_new(call->front, max_u64(size, least));
+        last = part_new(call, max_u64(size, least));
         append_part(call, last);
     }
     last->size += size;
@@ -106,7 +108,7 @@ uint8_t *held_extend(struct call *call, size_t size)
     return last->data + last->size - size;
 }
 
-/* Returns a recent copy of the bytes, or a new one without holders. */
+/* Returns a recent copy of the bytes; or NULL. */
 static struct part *shared_for(struct front *front, struct bytes bytes)
 {
     struct list *at = front->shared.prev;
@@ -117,15 +119,23 @@ static struct part *shared_for(struct front *front, struct bytes bytes)
             return recent;
         }
     }
-    struct part *part = part_new(front, bytes.size);
-    part->size = bytes_copy(part->data, bytes).size;
-    list_push(&front->shared, &part->link);
-    return part;
+    return NULL;
+}
+
+bool held_has(struct front *front, struct bytes bytes)
+{
+    return shared_for(front, bytes) != NULL;
 }
 
 void held_share(struct call *call, struct bytes bytes)
 {
-    append_part(call, shared_for(call->front, bytes));
+    struct part *part = shared_for(call->front, bytes);
+    if (part == NULL) {
+        part = part_new(call, bytes.size);
+        part->size = bytes_copy(part->data, bytes).size;
+        list_push(&call->front->shared, &part->link);
+    }
+    append_part(call, part);
 }
 
 /* --- Sending ---------------------------------------------------------------------------------- */
@@ -162,9 +172,12 @@ void output_drop_held(struct call *call)
 {
     struct held_output *pending = call->pending;
     call_unreserve(call);
+    call->lane = NULL;
+    express_end_trial(call);
     if (pending == NULL)
         return;
     call->pending = NULL;
+    call->front->pending_calls--;
     while (pending->parts.size > 0)
         drop_first_part(call, pending);
     buffer_release(&pending->parts);

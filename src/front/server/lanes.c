@@ -1,17 +1,37 @@
-/* Waiting for the output budget. A call whose output would be held waits in one of three lanes
+/* Waiting for the output budget. A call whose output would be held waits in one of four lanes
  * (front.h). What the lanes leave of the budget is for output that cannot wait. While calls wait, a
  * holder whose client makes no progress at all fails. A slow client never does. */
 #include "front/server/output.h"
 
 #define ORDER_SMALL ((size_t)8 * 1024) /* such an order never waits */
 
-struct output_lane *lane_for(struct front *front, size_t size)
+static struct output_lane *lane_for(struct front *front, size_t size)
 {
     return &front->lanes[size > front->config.output_bytes_max / 4 ? LANE_HUGE : LANE_LARGE];
 }
 
+struct output_lane *lane_of_part(const struct call *call, size_t size)
+{
+    struct output_lane *express = &call->front->lanes[LANE_EXPRESS];
+    struct output_lane *lane = lane_for(call->front, size);
+    return call->lane == express && lane == &call->front->lanes[LANE_LARGE] ? express : lane;
+}
+
+bool lanes_large_waiting(const struct front *front)
+{
+    return !list_empty(&front->lanes[LANE_LARGE].queued) ||
+           !list_empty(&front->lanes[LANE_EXPRESS].queued);
+}
+
+static bool lanes_have_waiters(const struct front *front)
+{
+    return lanes_large_waiting(front) || !list_empty(&front->lanes[LANE_HUGE].queued) ||
+           !list_empty(&front->lanes[LANE_ORDERS].queued);
+}
+
 /* Large responses have half of the budget. They leave half of that to a huge one, of which there is
- * one at a time. So neither lane can stop the other. */
+ * one at a time. So neither lane can stop the other. The express lane has another quarter, as far
+ * as a huge response leaves it. */
 static bool lane_fits(const struct front *front, const struct output_lane *lane, size_t size)
 {
     const struct output_lane *large = &front->lanes[LANE_LARGE];
@@ -22,7 +42,22 @@ static bool lane_fits(const struct front *front, const struct output_lane *lane,
     if (lane == large)
         return large->used + size <=
                (huge->used > 0 || !list_empty(&huge->queued) ? quarter : 2 * quarter);
-    return lane->used <= quarter / 2;
+    if (lane == &front->lanes[LANE_ORDERS])
+        return lane->used <= quarter / 2;
+    return lane->used + size <= quarter &&
+           front->held_bytes + front->reserved_bytes + size <= front->config.output_bytes_max;
+}
+
+/* The lane that has space for a call from the queue of `lane`; or NULL. Calls in the express lane's
+ * queue also use the large one while nobody else waits for that. */
+static const struct output_lane *lane_with_space(const struct front *front,
+                                                 const struct output_lane *lane, size_t size)
+{
+    const struct output_lane *large = &front->lanes[LANE_LARGE];
+    if (lane == &front->lanes[LANE_EXPRESS] && list_empty(&large->queued) &&
+        lane_fits(front, large, size))
+        return large;
+    return lane_fits(front, lane, size) ? lane : NULL;
 }
 
 static void lane_join(struct call *call, struct output_lane *lane, size_t size)
@@ -30,21 +65,34 @@ static void lane_join(struct call *call, struct output_lane *lane, size_t size)
     struct front *front = call->front;
     if (!heap_contains(&front->stall_timer.item))
         timer_set(front_timers(front), &front->stall_timer, OUTPUT_STALL_CHECK_MS);
+    if (!lanes_have_waiters(front))
+        front->waiting_checks = 0;
     list_move(&lane->queued, &call->woken);
     call->set_aside = true;
     call->wanted = size;
+    call->queue = lane;
+    list_remove(&call->trial);
     front->lanes_waiting = true;
     front_wake(front);
+    if (lane == &front->lanes[LANE_LARGE])
+        express_consider(call);
 }
 
 bool lane_await(struct call *call, size_t size)
 {
     struct front *front = call->front;
     struct output_lane *lane = lane_for(front, size);
-    if ((list_empty(&lane->queued) || front->admitted == call) && lane_fits(front, lane, size))
-        return true;
-    lane_join(call, lane, size);
-    return false;
+    bool large = lane == &front->lanes[LANE_LARGE];
+    const struct output_lane *found = NULL;
+    if (front->admitted == call && large && call->queue == &front->lanes[LANE_EXPRESS])
+        found = lane_with_space(front, call->queue, size);
+    else if (front->admitted == call ||
+             (large ? !lanes_large_waiting(front) : list_empty(&lane->queued)))
+        found = lane_with_space(front, lane, size);
+    call->lane = found != NULL ? &front->lanes[found - front->lanes] : NULL;
+    if (found == NULL)
+        lane_join(call, lane, size);
+    return found != NULL;
 }
 
 /* The oldest and the newest call take turns. So every call is served, and a new one does not wait
@@ -55,7 +103,7 @@ static struct call *lane_next(const struct front *front, const struct output_lan
         return NULL;
     struct call *call =
         container_of(lane->newest_next ? lane->queued.prev : lane->queued.next, struct call, woken);
-    return lane_fits(front, lane, call->wanted) ? call : NULL;
+    return lane_with_space(front, lane, call->wanted) != NULL ? call : NULL;
 }
 
 bool output_can_admit(const struct front *front)
@@ -85,7 +133,8 @@ struct call *output_admit(struct front *front)
 
 bool output_budget_in_use(const struct front *front)
 {
-    return front->lanes_waiting || front->lanes[LANE_LARGE].used + front->lanes[LANE_HUGE].used > 0;
+    return front->lanes_waiting || front->lanes[LANE_LARGE].used > 0 ||
+           front->lanes[LANE_EXPRESS].used > 0 || front->lanes[LANE_HUGE].used > 0;
 }
 
 bool call_await_budget(struct call *call, size_t size)
@@ -94,6 +143,13 @@ bool call_await_budget(struct call *call, size_t size)
         return true;
     return call_await_space(call) &&
            (!output_is_large(call->front, size) || lane_await(call, size));
+}
+
+bool call_await_budget_for(struct call *call, struct bytes bytes)
+{
+    if (call_would_share(call, bytes.size) && held_has(call->front, bytes))
+        return call_await_space(call);
+    return call_await_budget(call, bytes.size);
 }
 
 bool call_await_order(struct call *call, size_t size)
@@ -152,9 +208,9 @@ static void on_stall_check(struct timer *timer)
 {
     struct front *front = container_of(timer, struct front, stall_timer);
     bool orders_wait = !list_empty(&front->lanes[LANE_ORDERS].queued);
-    front->lanes_waiting = orders_wait || !list_empty(&front->lanes[LANE_LARGE].queued) ||
-                           !list_empty(&front->lanes[LANE_HUGE].queued);
+    front->lanes_waiting = lanes_have_waiters(front);
     front->waiting_checks = front->lanes_waiting ? front->waiting_checks + 1 : 0;
+    express_check(front);
     if (!front->lanes_waiting)
         return;
     if (front->waiting_checks % OUTPUT_STALL_CHECKS == 0)
@@ -176,5 +232,6 @@ void lanes_init(struct front *front)
 {
     for (unsigned i = 0; i < OUTPUT_LANES; i++)
         list_init(&front->lanes[i].queued);
+    list_init(&front->trials);
     timer_init(&front->stall_timer, on_stall_check);
 }

@@ -8,6 +8,7 @@
 #define WOKEN_AT_ONCE 16U
 #define FRAMING_MAX ((size_t)1024) /* what a protocol may add to the size that a handler names */
 #define SMALL_PIECE ((size_t)16 * 1024)
+#define SHARED_MIN ((size_t)16 * 1024) /* smaller output is joined instead */
 /* A proxy's connection carries the calls of many clients, and some of them may be slow. */
 #define PROXY_WINDOW (32 * OUTPUT_CONNECTION_WINDOW)
 
@@ -280,8 +281,30 @@ void call_push(struct call *call)
     enforce_budget(call->front, call);
 }
 
+/* Each call that shares a part still copies a piece at a time into its window. So their number is
+ * limited to what the total can take, and further calls wait for a copy of their own. A transport
+ * that collects whole messages relies on that wait too. */
+bool call_would_share(const struct call *call, size_t size)
+{
+    const struct front *front = call->front;
+    return size > SHARED_MIN && !call->finished && !leaves_at_once(call, size) &&
+           !call->stream.converts_output && size + call_output_unread(call) <= INT32_MAX &&
+           front->pending_calls < front->config.unread_bytes_max / OUTPUT_CALL_WINDOW;
+}
+
+static void write_shared(struct call *call, struct bytes bytes)
+{
+    meter_output(call, &call->meter, bytes.size);
+    held_share(call, bytes);
+    call_push(call);
+}
+
 void call_write(struct call *call, struct bytes bytes)
 {
+    if (call_would_share(call, bytes.size)) {
+        write_shared(call, bytes);
+        return;
+    }
     uint8_t *at = bytes.size == 0 ? NULL : call_extend(call, bytes.size);
     if (at == NULL)
         return;
@@ -291,11 +314,8 @@ void call_write(struct call *call, struct bytes bytes)
 
 void call_write_shared(struct call *call, struct bytes bytes)
 {
-    if (bytes.size == 0 || call->finished || leaves_at_once(call, bytes.size)) {
+    if (bytes.size == 0 || call->finished || leaves_at_once(call, bytes.size))
         call_write(call, bytes);
-        return;
-    }
-    meter_output(call, &call->meter, bytes.size);
-    held_share(call, bytes);
-    call_push(call);
+    else
+        write_shared(call, bytes);
 }

@@ -1,5 +1,5 @@
-/* Flow control: what output.c, lanes.c, held.c and reserve.c share with each other and with the
- * rest of the server. Handlers use call.h. All of it runs on the core thread. */
+/* Flow control: what output.c, lanes.c, express.c, held.c and reserve.c share with each other and
+ * with the rest of the server. Handlers use call.h. All of it runs on the core thread. */
 #ifndef SYNOD_FRONT_SERVER_OUTPUT_H
 #define SYNOD_FRONT_SERVER_OUTPUT_H
 
@@ -38,18 +38,34 @@ void output_cut(struct call *call);
 /* --- Waiting for the budget (lanes.c) --------------------------------------------------------- */
 
 void lanes_init(struct front *front);
-struct output_lane *lane_for(struct front *front, size_t size);
-/* May the call hold a response of this size now? If not, it waits in its lane. */
+/* The lane that a part of the call's held output counts against. */
+struct output_lane *lane_of_part(const struct call *call, size_t size);
+/* May the call hold a response of this size now, in call->lane? If not, it waits. */
 bool lane_await(struct call *call, size_t size);
+/* Does a call wait for a response of up to a quarter of the budget? */
+bool lanes_large_waiting(const struct front *front);
 /* Does a call that waits for the output budget fit now? */
 bool output_can_admit(const struct front *front);
 /* Returns such a call, which must then be run; or NULL. */
 struct call *output_admit(struct front *front);
 
+/* --- Who may use the express lane (express.c) ------------------------------------------------- */
+
+/* The call has begun to wait in LANE_LARGE. */
+void express_consider(struct call *call);
+/* The call's client has answered a ping. */
+void express_on_alive(struct call *call);
+/* The call holds no output any more. */
+void express_end_trial(struct call *call);
+/* At each check for stalled calls. */
+void express_check(struct front *front);
+
 /* --- Held output (held.c) --------------------------------------------------------------------- */
 
 uint8_t *held_extend(struct call *call, size_t size);
 void held_share(struct call *call, struct bytes bytes);
+/* Would held_share find a copy of the bytes? */
+bool held_has(struct front *front, struct bytes bytes);
 /* Sends as much held output as the windows allow, and then the end of a finished call. */
 void output_send_held(struct call *call);
 void output_drop_held(struct call *call);

@@ -89,14 +89,13 @@ bool call_reserve(struct call *call, size_t size)
         return true;
     if (call->wanted > 0 || call->pending != NULL)
         return false; /* it is woken from its lane, or when its held output has been sent */
-    call->reserved_in_lane =
-        output_is_large(front, size) ||
+    if (output_is_large(front, size) ||
         front->reserved_bytes + size > front->config.output_bytes_max / 2 ||
-        session->output_bytes + session->reserved + size > OUTPUT_CONNECTION_WINDOW;
-    if (call->reserved_in_lane) {
+        session->output_bytes + session->reserved + size > OUTPUT_CONNECTION_WINDOW) {
         if (!lane_await(call, size))
             return false;
-        lane_for(front, size)->used += size;
+        call->reserved_lane = call->lane;
+        call->lane->used += size;
     }
     count_reserved(call, size);
     return true;
@@ -104,11 +103,10 @@ bool call_reserve(struct call *call, size_t size)
 
 bool call_reserve_spare(struct call *call, size_t size)
 {
-    if ((call->reserved > 0 && call->reserved_in_lane) ||
+    if (call->reserved_lane != NULL ||
         budget_taken(call) + size > call->front->config.output_bytes_max / 8)
         return false;
     call_unreserve(call);
-    call->reserved_in_lane = false;
     count_reserved(call, size);
     return true;
 }
@@ -117,8 +115,9 @@ void call_unreserve(struct call *call)
 {
     if (call->reserved == 0)
         return;
-    if (call->reserved_in_lane) {
-        lane_for(call->front, call->reserved)->used -= call->reserved;
+    if (call->reserved_lane != NULL) {
+        call->reserved_lane->used -= call->reserved;
+        call->reserved_lane = NULL;
         front_wake(call->front);
     }
     call->front->reserved_bytes -= call->reserved;
@@ -159,8 +158,7 @@ static uint64_t taker_limit(const struct stream_gate *gate)
 {
     const struct call *call = gate->owner;
     const struct front *front = call->front;
-    if (budget_taken(call) <= front->config.output_bytes_max / 4 &&
-        list_empty(&front->lanes[LANE_LARGE].queued))
+    if (budget_taken(call) <= front->config.output_bytes_max / 4 && !lanes_large_waiting(front))
         return gate->bytes;
     uint64_t piece = min_u64(call_piece_size(call), OUTPUT_PIECE);
     return gate->bytes != 0 ? min_u64(gate->bytes, piece) : piece;

@@ -9,6 +9,10 @@
 /* The kernel would otherwise take megabytes for a stalled client, and charge them to the member's
  * memory limit. Bytes in flight do not count, so this does not limit throughput. */
 #define KERNEL_UNSENT_MAX (128 * 1024)
+/* Small responses, such as those to renewals, queue behind a write and the kernel's backlog. So on
+ * a slow link, both shrink to what the link carries in WRITE_TARGET_MS, but not below WRITE_MIN. */
+#define WRITE_TARGET_MS 250U
+#define WRITE_MIN (16U * 1024)
 /* A handshake that had to wait for CPU time gets as long as a gRPC client waits for it. */
 #define POSTPONED_MS 20000
 #define RESUMED_MAX 16U /* handshakes per loop iteration; more than its budget has time for */
@@ -47,6 +51,7 @@ static struct front_socket *socket_new(struct io_thread *io, struct front_protoc
     struct front_socket *socket = mem_zero(io->mem, sizeof *socket);
     socket->io = io;
     socket->protocol = protocol;
+    socket->write_max = FRONT_GATHER_SIZE;
     list_init(&socket->dirty);
     list_init(&socket->spare);
     list_init(&socket->postponed);
@@ -297,9 +302,23 @@ void front_socket_touch(struct front_socket *socket)
     io_wake(socket->io);
 }
 
+static void set_write_max(struct front_socket *socket, uint64_t size)
+{
+    uint64_t unsent_before = min_u64(socket->write_max, KERNEL_UNSENT_MAX);
+    socket->write_max = (uint32_t)min_u64(max_u64(size, WRITE_MIN), FRONT_GATHER_SIZE);
+    uint64_t unsent = min_u64(socket->write_max, KERNEL_UNSENT_MAX);
+    if (unsent != unsent_before)
+        net_stream_limit_unsent(&socket->stream, (int)unsent);
+}
+
 static void on_written(struct net_stream *stream)
 {
     struct front_socket *socket = container_of(stream, struct front_socket, stream);
+    uint64_t took_ms = uv_now(socket->io->loop) - socket->blocked_ms;
+    if (took_ms > WRITE_TARGET_MS)
+        set_write_max(socket, (uint64_t)socket->blocked_size * WRITE_TARGET_MS / took_ms);
+    else if (took_ms < WRITE_TARGET_MS / 4 && socket->blocked_size >= socket->write_max)
+        set_write_max(socket, 2 * (uint64_t)socket->write_max);
     timer_clear(&socket->io->timers, &socket->timer);
     socket->reads_first = !stream->detached;
     if (socket->session != NULL)
@@ -342,7 +361,8 @@ static int write_packets(struct front_socket *socket, struct bytes bytes)
     return waits;
 }
 
-/* If the kernel takes only a part, reading pauses until the rest is written. */
+/* If the kernel takes only a part, reading pauses until the rest is written, or until
+ * transport->read resumes it. */
 static bool socket_write(struct front_socket *socket, struct bytes bytes)
 {
     uv_buf_t buf = uv_buf_init((char *)(uintptr_t)bytes.data, (unsigned)bytes.size);
@@ -354,7 +374,11 @@ static bool socket_write(struct front_socket *socket, struct bytes bytes)
         (void)net_stream_read(&socket->stream, false);
         front_socket_expire(socket, LIMIT_WRITE_STALL, WRITE_STALL_MS);
         /* A larger write is a JSON response, which counts against the input budget. */
-        front_session_block(socket->session, min_u64(bytes.size, 2 * FRONT_GATHER_SIZE));
+        socket->blocked_size = (uint32_t)min_u64(bytes.size, 2 * FRONT_GATHER_SIZE);
+        socket->blocked_ms = uv_now(socket->io->loop);
+        front_session_block(socket->session, socket->blocked_size);
+    } else if (bytes.size >= socket->write_max) {
+        set_write_max(socket, (uint64_t)socket->write_max + WRITE_MIN);
     }
     return waits >= 0;
 }
@@ -382,11 +406,12 @@ void front_socket_flush(struct front_socket *socket)
     bool open = transport->output(socket);
     streams_shrink(socket->io);
     struct bytes bytes = buffer_bytes(&socket->io->gather);
+    bool filled = bytes.size >= socket->write_max;
     if ((bytes.size > 0 && !socket_write(socket, bytes)) || (!open && !socket->stream.writing)) {
         close_paced(socket);
         return;
     }
-    if (bytes.size >= FRONT_GATHER_SIZE)
+    if (filled)
         front_socket_touch(socket); /* there may be more */
     if (transport->read != NULL)
         transport->read(socket, !socket->io->waiting);

@@ -45,6 +45,20 @@ static void reject(struct zk_client *client, const char *why)
     zk_warn(client, "closed the connection of a ZooKeeper client", why);
 }
 
+static void start_pinging(struct zk_client *client);
+
+/* The input that waits for the call. */
+static uint64_t backlog_of(const struct zk_client *client)
+{
+    return client->call->stream.session->input_bytes - client->call->input_held;
+}
+
+/* The call then gets no further input. */
+static bool is_downloading(const struct zk_client *client)
+{
+    return call_output_unread(client->call) >= UNREAD_HIGH;
+}
+
 static void send_with(struct zk_client *client, void (*write)(struct call *, struct bytes))
 {
     struct buffer *out = &client->front->out;
@@ -60,6 +74,11 @@ static void send_with(struct zk_client *client, void (*write)(struct call *, str
     client->traffic.sent++;
     client->front->traffic.sent++;
     client->znode.congested |= !call_can_write(call);
+    if (!client->pinging && is_downloading(client)) {
+        client->heard = false; /* earlier input has renewed the session already */
+        client->backlog = backlog_of(client);
+        start_pinging(client);
+    }
     if (out->capacity > FRONT_OUTPUT_HIGH)
         buffer_release(out);
 }
@@ -171,8 +190,6 @@ static uint64_t expected_size(const struct zk_client *client, const struct znode
     return 0;
 }
 
-static void start_pinging(struct zk_client *client);
-
 /* The size is estimated only while output is held, to spare other reads a second lookup. */
 static bool may_read(struct znode_client *znode, const struct znode_request *request)
 {
@@ -253,21 +270,25 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
 
 /* The pings of a client that a rate limit or the output budget delays wait behind its requests. So
  * while it shows signs of life, or is not read, this pings on its behalf. That renews the session,
- * and the reply prevents a read timeout. */
+ * and the reply prevents a read timeout. Pings also wait during a download, which needs only the
+ * renewal. */
 static void on_delay_check(struct timer *timer)
 {
     struct zk_client *client = container_of(timer, struct zk_client, timer);
-    client->pinging =
-        (client->delay.waiting || client->call->wanted > 0) && !client->call->finished;
+    bool delayed = client->delay.waiting || client->call->wanted > 0;
+    client->pinging = (delayed || is_downloading(client)) && !client->call->finished;
     if (!client->pinging)
         return;
     timer_set(front_timers(client->front->carrier), timer,
               client->znode.session.timeout_ms / DELAY_CHECKS + 1);
-    uint64_t backlog = client->call->stream.session->input_bytes - client->call->input_held;
-    bool alive = client->heard || backlog != client->backlog || backlog >= RAW_BACKLOG_HIGH;
+    uint64_t backlog = backlog_of(client);
+    bool alive =
+        client->heard || backlog != client->backlog || (delayed && backlog >= RAW_BACKLOG_HIGH);
     client->heard = false;
     client->backlog = backlog;
-    if (alive && client->znode.connection != NULL)
+    if (alive && !delayed)
+        znode_keep_alive(&client->znode);
+    else if (alive && client->znode.connection != NULL)
         zk_ask(&(struct zk_packet){.client = client, .xid = XID_PING, .opcode = JUTE_PING},
                &(struct znode_request){.kind = ZNODE_REQUEST_PING});
 }
@@ -406,7 +427,7 @@ static void on_answer(struct znode_client *znode, const struct znode_answer *ans
         client->expected = 0;
     /* Only the oldest write reserves in a lane, and a later read may wait for that lane. */
     if (client->outstanding == 0 ||
-        (answer->kind == ZNODE_REQUEST_WRITE && client->call->reserved_in_lane))
+        (answer->kind == ZNODE_REQUEST_WRITE && client->call->reserved_lane != NULL))
         call_unreserve(client->call);
     if (answer->kind == ZNODE_REQUEST_WRITE && client->audited.size > 0) {
         enum znode_error error = answer->written != NULL ? answer->written->error : answer->error;

@@ -207,9 +207,9 @@ static void a_write_waits_for_the_budget_before_it_is_proposed(void **state)
     struct exchange *calls[8]; /* of 800 KiB each */
     for (int i = 0; i < 8; i++)
         calls[i] = rig_call(rig, KV "Txn", reading_of(&reading, 1, true));
-    assert_int_equal(rig->replica->submitted - submitted, 2);
-    rig_reset(calls[0]); /* returns its reservation */
-    rig_reset(calls[3]); /* is never proposed */
+    assert_int_equal(rig->replica->submitted - submitted, 3); /* one is in the express lane */
+    rig_reset(calls[0]);                                      /* returns its reservation */
+    rig_reset(calls[3]);                                      /* is never proposed */
     rig_turn(rig);
     rig->replica->hold = false;
     fake_replica_release(rig->replica);

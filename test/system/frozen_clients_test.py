@@ -1,0 +1,215 @@
+#!/usr/bin/python3
+"""Frozen clients cost healthy ones nothing, and a download does not block the rest of its connection.
+
+Each crowd asks for several output budgets and reads nothing. Healthy clients of every protocol must then get large responses before
+the member cuts off any frozen one, which takes 5 s.
+"""
+import socket
+import struct
+import time
+
+import cluster
+import consul_cluster
+import etcd_api as api
+import http2
+import jute
+import resp
+from hungry_test import window
+from prompt_readers_test import QUOTA, WIDE, grpc_frames, http_call, metric
+
+FROZEN = 40
+SIZE = 900_000
+HALF = 340_000  # Consul's values are smaller, so it gets two, which have SIZE in base64
+RANGE, TXN, WATCH = "/etcdserverpb.KV/Range", "/etcdserverpb.KV/Txn", "/etcdserverpb.Watch/Watch"
+KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
+
+
+def value(number, size=SIZE):
+    return (b"%d " % number).ljust(size, b"v")
+
+
+def freeze(port, request):
+    client = socket.socket()
+    client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16384)
+    client.settimeout(60)
+    client.connect(("127.0.0.1", port))
+    client.sendall(request)
+    return client
+
+
+def call(path, message, stream=1):
+    return grpc_frames(path, message.SerializeToString(), stream, path not in (WATCH, KEEP_ALIVE))
+
+
+def watch_of(key, **options):
+    return api.WatchRequest(create_request=api.WatchCreateRequest(key=key, **options))
+
+
+def txn_of(key):
+    return api.TxnRequest(success=[api.RequestOp(request_put=api.PutRequest(key=b"mark")),
+                                   api.RequestOp(request_range=api.RangeRequest(key=key))])
+
+
+def frames(client):
+    """Yields the type, stream and payload of each HTTP/2 frame."""
+    source = client.makefile("rb")
+    while len(header := source.read(9)) == 9:
+        yield header[3], int.from_bytes(header[5:], "big"), source.read(int.from_bytes(header[:3], "big"))
+
+
+def fill(member):
+    redis, zookeeper = resp.Client(member.client_port), jute.Connection(member.zk_port)
+    for number in range(FROZEN + 1):
+        member.api.Put(api.PutRequest(key=b"k%d" % number, value=value(number)), timeout=60)
+        redis(["XADD", f"s{number}", "*", "f", value(number)])
+        for name in "ab":
+            member.http.put(f"kv/c{number}/{name}", value(number, HALF))
+    zookeeper("create", "/big", value(FROZEN), jute.OPEN, 0)
+
+
+def first_event(member, key):
+    responses = member.api.Watch(iter([watch_of(key, start_revision=1)]), timeout=60)
+    event = next(response for response in responses if response.events).events[0]
+    responses.cancel()
+    return event.kv.value
+
+
+def healthy_clients(member):
+    """Each reads a value that no frozen client has asked for."""
+    key, wanted = b"k%d" % FROZEN, value(FROZEN)
+    redis, zookeeper = resp.Client(member.client_port), jute.Connection(member.zk_port)
+    return {
+        "Range": lambda: member.api.Range(api.RangeRequest(key=key), timeout=60).kvs[0].value == wanted,
+        "Txn": lambda: member.api.Txn(txn_of(key), timeout=60).responses[1].response_range.kvs[0].value == wanted,
+        "Watch": lambda: first_event(member, key) == wanted,
+        "Consul": lambda: len(member.http.get(f"kv/c{FROZEN}/?recurse").json()) == 2,
+        "Redis": lambda: redis(f"XRANGE s{FROZEN} - +")[0][1][1] == wanted.decode(),
+        "ZooKeeper": lambda: zookeeper("getData", "/big", False).fields[0] == wanted,
+    }
+
+
+def crowds(member):
+    """The name, the request of client `n`, and whether all of them get the same bytes."""
+    def etcd(path, message):
+        return freeze(member.client_port, http2.START + call(path, message))
+
+    def zookeeper(number):
+        connect = jute.pack("s", jute.pack("iqiqs?", 0, 0, 40000, 0, bytes(16), False))
+        return freeze(member.zk_port, connect + jute.packet(number + 1, "getData", "/big", False))
+
+    def consul(number):
+        return freeze(member.consul_port, http_call(member.consul_port, f"GET /v1/kv/c{number}/?recurse")[1])
+
+    return [
+        ("watchers of one key", lambda n: etcd(WATCH, watch_of(b"k0", start_revision=1)), True),
+        ("watchers of different keys", lambda n: etcd(WATCH, watch_of(b"k%d" % n, start_revision=1)), False),
+        ("ranges", lambda n: etcd(RANGE, api.RangeRequest(key=b"k%d" % n)), False),
+        ("transactions", lambda n: etcd(TXN, txn_of(b"k%d" % n)), False),
+        ("Consul readers of one prefix", lambda n: consul(0), True),
+        ("Consul readers of different prefixes", consul, False),
+        ("Redis readers of one stream", lambda n: freeze(member.client_port, resp.encode("XRANGE s0 - +")), True),
+        ("Redis readers of different streams", lambda n: freeze(member.client_port, resp.encode(f"XRANGE s{n} - +")), False),
+        ("ZooKeeper readers", zookeeper, False),
+    ]
+
+
+def beside_crowds(check, member):
+    healthy = healthy_clients(member)
+    for name, open_client, shared in crowds(member):
+        cut = metric(member, "calls_cut_total")
+        frozen = [open_client(number) for number in range(FROZEN)]
+        least = SIZE if shared else QUOTA // 32 - 2 * SIZE
+        cluster.wait_until(f"the {name} hold the budget", lambda least=least: metric(member, "held_bytes") >= least)
+        time.sleep(0.2)  # the rest of the crowd arrives
+        wrong = [way for way, reads in healthy.items() if not reads()]
+        check.equal(f"frozen {name}: wrong responses, and clients that were cut off first",
+                    (wrong, metric(member, "calls_cut_total") - cut), ([], 0))
+        if shared:
+            check(f"frozen {name} share one copy", metric(member, "held_bytes") < 2 * SIZE)
+        for client in frozen:
+            client.close()
+        cluster.wait_until("the budget is free", lambda: metric(member, "held_bytes") == 0)
+
+
+def progress_beside_lists(check, member):
+    """The client never extends its streams' windows, so the lists keep the connection's window full."""
+    lists = b"".join(call(RANGE, api.RangeRequest(key=b"k%d" % n), 2 * n + 3) for n in range(6))
+    opening = http2.START + http2.frame(http2.WINDOW, struct.pack(">I", 1 << 30))
+    with freeze(member.client_port, opening + call(WATCH, watch_of(b"quiet", progress_notify=True)) + lists) as client:
+        client.settimeout(10)
+        notified = 0
+        try:
+            for kind, stream, _ in frames(client):
+                notified += (kind, stream) == (http2.DATA, 1)
+                if notified == 10:
+                    break
+        except TimeoutError:
+            pass
+    check.equal("progress notifications pass a full connection window", notified, 10)
+
+
+def renewals_during_downloads(check, member):
+    """The clients take nothing for longer than their TTLs, as on a very slow link."""
+    lease = member.api.LeaseGrant(api.LeaseGrantRequest(TTL=3), timeout=60).ID
+    renewal = api.LeaseKeepAliveRequest(ID=lease).SerializeToString()
+    etcd = freeze(member.client_port, WIDE + call(KEEP_ALIVE, api.LeaseKeepAliveRequest(ID=lease))
+                  + call(RANGE, api.RangeRequest(key=b"k", range_end=b"l"), 3))
+    pinging, silent = (jute.Connection(member.zk_port, timeout=4000) for _ in range(2))
+    for name, session in (("/pinging", pinging), ("/silent", silent)):
+        session("create", name, b"", jute.OPEN, 1)
+        session.send(*[("getData", "/big", False)] * 20)
+    observer, end = jute.Connection(member.zk_port), time.monotonic() + 60
+    expired = None
+    while time.monotonic() < (expired + 2 if expired else end):
+        etcd.sendall(http2.frame(http2.DATA, struct.pack(">BI", 0, len(renewal)) + renewal, 0, 1))
+        pinging.send(("ping",))
+        time.sleep(0.25)
+        expired = expired or (time.monotonic() if observer("exists", "/silent", False).error else None)
+    check("a download keeps its connection's lease", member.api.LeaseTimeToLive(api.LeaseTimeToLiveRequest(ID=lease), timeout=60).TTL >= 0)
+    check.equal("a download keeps its ZooKeeper session", observer("exists", "/pinging", False).error, 0)
+    check("the session of a client that froze during a download expires", expired is not None)
+    for client in (etcd, pinging, silent):
+        client.close()
+
+
+def requests_behind_a_blocked_write(check, member):
+    """Their responses cannot leave, so the member must stop reading."""
+    with freeze(member.client_port, window(2**31 - 1) + call(RANGE, api.RangeRequest(key=b"k", range_end=b"l"))) as client:
+        cluster.wait_until("the download holds output", lambda: metric(member, "held_bytes") > 0)
+        client.settimeout(1)
+        try:
+            for first in range(3, 400_000, 200):
+                client.sendall(b"".join(call(RANGE, api.RangeRequest(key=b"none", serializable=True), first + i) for i in range(0, 200, 2)))
+        except TimeoutError:
+            pass
+        check("few requests queue behind a blocked write", 1 < metric(member, "calls") < 20_000, f"{metric(member, 'calls')} calls")
+
+
+def listing_consumers(check, member):
+    redis = resp.Client(member.client_port)
+    redis("XGROUP CREATE jobs workers 0 MKSTREAM")
+    for first in range(0, 12_500, 500):
+        redis.pipeline(*(f"XGROUP CREATECONSUMER jobs workers c{n}" for n in range(first, first + 500)))
+    listed = redis("XINFO CONSUMERS jobs workers")
+    check.equal("XINFO CONSUMERS lists as many as the manual promises", len(listed) if isinstance(listed, list) else listed, 12_500)
+    redis("XGROUP CREATECONSUMER jobs workers last")
+    check.equal("beyond that, its advice names no option", redis("XINFO CONSUMERS jobs workers"),
+                resp.Error("ERR the reply is too large: delete unused consumers with XGROUP DELCONSUMER"))
+
+
+def test(run):
+    check = cluster.Checks()
+    made = consul_cluster.Synod(run, size=1, extra=["--quota-backend-bytes", str(QUOTA), "--watch-progress-notify-interval", "100ms"])
+    jute.start(made.members[0], "--zookeeper-max-client-connections=0")
+    member = made.wait_ready().leader()
+    fill(member)
+    beside_crowds(check, member)
+    progress_beside_lists(check, member)
+    renewals_during_downloads(check, member)
+    requests_behind_a_blocked_write(check, member)
+    listing_consumers(check, member)
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args())
