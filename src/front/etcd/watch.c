@@ -408,7 +408,7 @@ static void stream_answer_progress(struct watch_stream *stream)
 }
 
 /* Continues the notifications of the last tick. If the output is full, the call is woken later. A
- * cancellation meanwhile can move another watch in the tree, which then waits for the next tick. */
+ * cancellation meanwhile can move another watch in the tree, which is then early or a tick late. */
 static void stream_notify_due(struct watch_stream *stream)
 {
     struct call *call = stream->call;
@@ -452,6 +452,23 @@ static bool stream_send_large(struct watch_stream *stream)
     return stream->large.watch == NULL && !call->finished;
 }
 
+/* False: the output is full, or a large revision has begun. The call is woken again. */
+static bool stream_pull(struct watch_stream *stream)
+{
+    struct call *call = stream->call;
+    for (unsigned i = 0; i < PULLS_PER_WAKE && !list_empty(&stream->ready);) {
+        if (call->finished || !call_await_space(call))
+            return false;
+        i += watch_pull(container_of(stream->ready.next, struct watch, ready));
+        if (stream->large.watch != NULL) {
+            call_wake(call);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Events go first, because the notifications of one tick can fill many windows. */
 static void call_watch_woken(struct call *call)
 {
     struct watch_stream *stream = stream_in(call);
@@ -459,20 +476,12 @@ static void call_watch_woken(struct call *call)
         return;
     if (stream->later.size > 0 && (!stream_catch_up(stream) || call->finished))
         return;
-    stream_notify_due(stream);
-    for (unsigned i = 0; i < PULLS_PER_WAKE && !list_empty(&stream->ready);) {
-        if (call->finished || !call_await_space(call))
-            return; /* continues when the output has drained */
-        i += watch_pull(container_of(stream->ready.next, struct watch, ready));
-        if (stream->large.watch != NULL) {
-            call_wake(call);
-            return;
-        }
-    }
-    if (!list_empty(&stream->ready))
+    bool pulled = stream_pull(stream);
+    if (pulled && !list_empty(&stream->ready))
         call_wake(call);
-    else if (stream->progress_asked && !call->finished && await_notice(call))
+    else if (pulled && stream->progress_asked && !call->finished && await_notice(call))
         stream_answer_progress(stream);
+    stream_notify_due(stream);
 }
 
 /* --- Progress notifications ------------------------------------------------------------------- */

@@ -140,7 +140,7 @@ void redis_fail_too_large(struct redis_request *request)
         {"xautoclaim", USE_COUNT},
         {"scan", USE_COUNT},
         {"xclaim", TOO_LARGE ": name fewer IDs, or use JUSTID"},
-        {"xpending", TOO_LARGE ": give a range of IDs, and a count of at most 12500"},
+        {"xpending", TOO_LARGE ": give a range of IDs and a smaller count"},
         {"xinfo|stream", TOO_LARGE ": use a smaller COUNT, or leave out FULL"},
         {"xinfo|groups", TOO_LARGE ": delete unused groups with XGROUP DESTROY"},
         {"xinfo|consumers", TOO_LARGE ": delete unused consumers with XGROUP DELCONSUMER"},
@@ -150,14 +150,12 @@ void redis_fail_too_large(struct redis_request *request)
         {"pubsub|numsub", TOO_LARGE ": name fewer channels"},
         {"pubsub|shardnumsub", TOO_LARGE ": name fewer channels"},
     };
-    const char *error = TOO_LARGE;
+    const char *error = request->queued ? TOO_LARGE ": read less in each transaction" : TOO_LARGE;
     for (size_t i = 0; request->command != NULL && i < COUNT_OF(remedies); i++) {
         if (strcmp(request->command->name, remedies[i][0]) == 0)
             error = remedies[i][1];
     }
-    redis_fail(request, request->queued ? TOO_LARGE ": the commands of a transaction share one "
-                                                    "limit, so read less in each transaction"
-                                        : error);
+    redis_fail(request, error);
 }
 
 bool redis_spend(struct redis_request *request, uint64_t work)

@@ -4,7 +4,7 @@
  * - An HTTP/2 client shows that by answering a ping.
  * - Other protocols have no ping, so the newest waiting call gets a *trial*. The trial ends when
  *   its output has been sent. Until then, calls that began to wait before it get none. So a crowd
- *   that froze together takes one place in the lane, and later clients pass it. */
+ *   that froze together holds only one or two responses there, and later clients pass it. */
 #include "front/server/output.h"
 
 static void promote(struct call *call)
@@ -14,15 +14,17 @@ static void promote(struct call *call)
     front_wake(call->front);
 }
 
-/* No trial begins before the first check, which lets a crowd arrive. After that, at most one
- * unfinished trial begins between two checks. */
+/* The first trial waits for a check, which lets a crowd arrive, unless another has just ended. At
+ * most one unfinished trial begins between two checks. */
 static void begin_trial(struct front *front)
 {
     struct list *queue = &front->lanes[LANE_LARGE].queued;
     uint64_t newest = list_empty(&front->trials)
                           ? 0
                           : container_of(front->trials.prev, struct call, trial)->ticket;
-    if (front->waiting_checks == 0 || newest > front->tickets_checked)
+    bool early = front->waiting_checks == 0 &&
+                 front_now_ns(front) > front->trial_ended_ns + OUTPUT_STALL_CHECK_MS * MILLISECOND;
+    if (early || newest > front->tickets_checked)
         return;
     for (struct list *at = queue->prev; at != queue; at = at->prev) {
         struct call *call = container_of(at, struct call, woken);
@@ -57,6 +59,7 @@ void express_end_trial(struct call *call)
     if (list_empty(&call->trial))
         return;
     list_remove(&call->trial);
+    call->front->trial_ended_ns = front_now_ns(call->front);
     begin_trial(call->front);
 }
 

@@ -85,6 +85,7 @@ struct front {
     uint64_t tickets;                       /* numbers the waits and trials (express.c) */
     uint64_t tickets_checked;               /* that number at the last check */
     struct list trials;                     /* calls with an unfinished trial, oldest first */
+    uint64_t trial_ended_ns;                /* when the last one ended */
     size_t pending_calls;                   /* calls with held output */
     uint64_t reserved_bytes;                /* for the responses to all writes */
     struct list readers;            /* sessions with unread output, least recently read first */

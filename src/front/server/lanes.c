@@ -31,21 +31,24 @@ static bool lanes_have_waiters(const struct front *front)
 
 /* Large responses have half of the budget. They leave half of that to a huge one, of which there is
  * one at a time. So neither lane can stop the other. The express lane has another quarter, as far
- * as a huge response leaves it. */
+ * as a huge response leaves it, and drains for one that waits for nothing else. */
 static bool lane_fits(const struct front *front, const struct output_lane *lane, size_t size)
 {
     const struct output_lane *large = &front->lanes[LANE_LARGE];
     const struct output_lane *huge = &front->lanes[LANE_HUGE];
     uint64_t quarter = front->config.output_bytes_max / 4;
+    bool huge_may_begin = huge->used == 0 && large->used <= quarter;
+    bool in_budget =
+        front->held_bytes + front->reserved_bytes + size <= front->config.output_bytes_max;
     if (lane == huge)
-        return huge->used == 0 && large->used <= quarter;
+        return huge_may_begin && (front->lanes[LANE_EXPRESS].used == 0 || in_budget);
     if (lane == large)
         return large->used + size <=
                (huge->used > 0 || !list_empty(&huge->queued) ? quarter : 2 * quarter);
     if (lane == &front->lanes[LANE_ORDERS])
         return lane->used <= quarter / 2;
-    return lane->used + size <= quarter &&
-           front->held_bytes + front->reserved_bytes + size <= front->config.output_bytes_max;
+    return lane->used + size <= quarter && in_budget &&
+           !(huge_may_begin && !list_empty(&huge->queued));
 }
 
 /* The lane that has space for a call from the queue of `lane`; or NULL. Calls in the express lane's

@@ -241,6 +241,27 @@ static void huge_responses_do_not_delay_large_ones(void **state)
     rig_close(rig);
 }
 
+/* All clients answer pings, and none may be cut. */
+static void a_huge_response_waits_for_the_express_lane(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_open_with((struct front_config){.output_bytes_max = 10 * MIB});
+    struct reading reading;
+    struct exchange *large[9];
+    fill(rig, 8, 100 * KIB);
+    rig->lazy = true;
+    for (int i = 0; i < 9; i++)
+        large[i] = rig_call(rig, KV "Txn", reading_of(&reading, 1, false));
+    assert_true(rig->front->lanes[LANE_EXPRESS].used > 2 * MIB);
+    for (int i = 0; i < 3; i++)
+        rig_reset(large[i]);
+    rig_turn(rig);
+    (void)rig_call(rig, KV "Txn", reading_of(&reading, 9, false));
+    take_all(rig);
+    assert_int_equal(rig->front->calls_cut, 0);
+    rig_close(rig);
+}
+
 static void sorted_ranges_wait_for_the_budget(void **state)
 {
     (void)state;
@@ -517,6 +538,7 @@ int main(void)
         cmocka_unit_test(reads_wait_for_the_budget),
         cmocka_unit_test(a_write_waits_for_the_budget_before_it_is_proposed),
         cmocka_unit_test(huge_responses_do_not_delay_large_ones),
+        cmocka_unit_test(a_huge_response_waits_for_the_express_lane),
         cmocka_unit_test(sorted_ranges_wait_for_the_budget),
         cmocka_unit_test(a_transaction_that_would_read_too_much_changes_nothing),
         cmocka_unit_test(an_answer_that_grew_on_its_way_is_lost_and_what_was_written_stands),
