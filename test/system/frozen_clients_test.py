@@ -16,6 +16,7 @@ import jute
 import resp
 from hungry_test import window
 from prompt_readers_test import QUOTA, WIDE, grpc_frames, http_call, metric
+from proxy import Proxy
 
 FROZEN = 40
 SIZE = 900_000
@@ -88,7 +89,7 @@ def healthy_clients(member):
     }
 
 
-def crowds(member):
+def crowds(member, proxy):
     """The name, the request of client `n`, and whether all of them get the same bytes."""
     def etcd(path, message):
         return freeze(member.client_port, http2.START + call(path, message))
@@ -105,6 +106,7 @@ def crowds(member):
         ("watchers of different keys", lambda n: etcd(WATCH, watch_of(b"k%d" % n, start_revision=1)), False),
         ("ranges", lambda n: etcd(RANGE, api.RangeRequest(key=b"k%d" % n)), False),
         ("transactions", lambda n: etcd(TXN, txn_of(b"k%d" % n)), False),
+        ("watchers behind a proxy", lambda n: freeze(proxy.client_port, http2.START + call(WATCH, watch_of(b"k%d" % n, start_revision=1))), False),
         ("Consul readers of one prefix", lambda n: consul(0), True),
         ("Consul readers of different prefixes", consul, False),
         ("Redis readers of one stream", lambda n: freeze(member.client_port, resp.encode("XRANGE s0 - +")), True),
@@ -113,9 +115,9 @@ def crowds(member):
     ]
 
 
-def beside_crowds(check, member):
+def beside_crowds(check, member, proxy):
     healthy = healthy_clients(member)
-    for name, open_client, shared in crowds(member):
+    for name, open_client, shared in crowds(member, proxy):
         cut = metric(member, "calls_cut_total")
         frozen = [open_client(number) for number in range(FROZEN)]
         least = SIZE if shared else QUOTA // 32 - 2 * SIZE
@@ -149,13 +151,13 @@ def progress_beside_lists(check, member):
 
 
 def renewals_during_downloads(check, member):
-    """The clients take nothing for longer than their TTLs, as on a very slow link."""
+    """The clients take little or nothing for longer than their TTLs, as on a very slow link."""
     lease = member.api.LeaseGrant(api.LeaseGrantRequest(TTL=3), timeout=60).ID
     renewal = api.LeaseKeepAliveRequest(ID=lease).SerializeToString()
     etcd = freeze(member.client_port, WIDE + call(KEEP_ALIVE, api.LeaseKeepAliveRequest(ID=lease))
                   + call(RANGE, api.RangeRequest(key=b"k", range_end=b"l"), 3))
-    pinging, silent = (jute.Connection(member.zk_port, timeout=4000) for _ in range(2))
-    for name, session in (("/pinging", pinging), ("/silent", silent)):
+    pinging, reading, silent = (jute.Connection(member.zk_port, timeout=4000) for _ in range(3))
+    for name, session in (("/pinging", pinging), ("/reading", reading), ("/silent", silent)):
         session("create", name, b"", jute.OPEN, 1)
         session.send(*[("getData", "/big", False)] * 20)
     observer, end = jute.Connection(member.zk_port), time.monotonic() + 60
@@ -163,12 +165,14 @@ def renewals_during_downloads(check, member):
     while time.monotonic() < (expired + 2 if expired else end):
         etcd.sendall(http2.frame(http2.DATA, struct.pack(">BI", 0, len(renewal)) + renewal, 0, 1))
         pinging.send(("ping",))
+        reading.input.read(50_000)
         time.sleep(0.25)
         expired = expired or (time.monotonic() if observer("exists", "/silent", False).error else None)
     check("a download keeps its connection's lease", member.api.LeaseTimeToLive(api.LeaseTimeToLiveRequest(ID=lease), timeout=60).TTL >= 0)
-    check.equal("a download keeps its ZooKeeper session", observer("exists", "/pinging", False).error, 0)
+    check.equal("a download keeps a ZooKeeper session that pings, and one that only reads",
+                [observer("exists", name, False).error for name in ("/pinging", "/reading")], [0, 0])
     check("the session of a client that froze during a download expires", expired is not None)
-    for client in (etcd, pinging, silent):
+    for client in (etcd, pinging, reading, silent):
         client.close()
 
 
@@ -203,7 +207,7 @@ def test(run):
     jute.start(made.members[0], "--zookeeper-max-client-connections=0")
     member = made.wait_ready().leader()
     fill(member)
-    beside_crowds(check, member)
+    beside_crowds(check, member, Proxy(run, made.endpoints).start())
     progress_beside_lists(check, member)
     renewals_during_downloads(check, member)
     requests_behind_a_blocked_write(check, member)

@@ -2,10 +2,16 @@
  * time. So a quarter of the budget is kept for waiting calls whose clients are probably not frozen:
  *
  * - An HTTP/2 client shows that by answering a ping.
- * - Other protocols have no ping, so the newest waiting call gets a *trial*. The trial ends when
+ * - Other protocols have no ping, and a proxy answers for itself. So the newest waiting call of
+ *   those gets a *trial*. The trial ends when
  *   its output has been sent. Until then, calls that began to wait before it get none. So a crowd
  *   that froze together holds only one or two responses there, and later clients pass it. */
 #include "front/server/output.h"
+
+static bool can_ping(const struct call *call)
+{
+    return call->stream.session->answers_pings && !call->stream.scoped;
+}
 
 static void promote(struct call *call)
 {
@@ -30,7 +36,7 @@ static void begin_trial(struct front *front)
         struct call *call = container_of(at, struct call, woken);
         if (call->ticket < newest)
             return;
-        if (call->stream.session->answers_pings)
+        if (can_ping(call))
             continue;
         call->ticket = ++front->tickets;
         list_move(&front->trials, &call->trial);
@@ -42,7 +48,7 @@ static void begin_trial(struct front *front)
 void express_consider(struct call *call)
 {
     call->ticket = ++call->front->tickets;
-    if (call->stream.session->answers_pings)
+    if (can_ping(call))
         call_send_action(call, (struct mail){.kind = ACTION_PING}, BYTES_EMPTY);
     else
         begin_trial(call->front);
@@ -50,7 +56,7 @@ void express_consider(struct call *call)
 
 void express_on_alive(struct call *call)
 {
-    if (call->wanted > 0 && call->queue == &call->front->lanes[LANE_LARGE])
+    if (can_ping(call) && call->wanted > 0 && call->queue == &call->front->lanes[LANE_LARGE])
         promote(call);
 }
 

@@ -53,10 +53,10 @@ static uint64_t backlog_of(const struct zk_client *client)
     return client->call->stream.session->input_bytes - client->call->input_held;
 }
 
-/* The call then gets no further input. */
 static bool is_downloading(const struct zk_client *client)
 {
-    return call_output_unread(client->call) >= UNREAD_HIGH;
+    return call_output_unread(client->call) >= UNREAD_HIGH ||
+           client->call->stream.session->blocked_bytes > 0;
 }
 
 static void send_with(struct zk_client *client, void (*write)(struct call *, struct bytes))
@@ -77,6 +77,7 @@ static void send_with(struct zk_client *client, void (*write)(struct call *, str
     if (!client->pinging && is_downloading(client)) {
         client->heard = false; /* earlier input has renewed the session already */
         client->backlog = backlog_of(client);
+        client->delivered = call->stream.session->progress;
         start_pinging(client);
     }
     if (out->capacity > FRONT_OUTPUT_HIGH)
@@ -271,7 +272,7 @@ void zk_ask(const struct zk_packet *packet, struct znode_request *request)
 /* The pings of a client that a rate limit or the output budget delays wait behind its requests. So
  * while it shows signs of life, or is not read, this pings on its behalf. That renews the session,
  * and the reply prevents a read timeout. Pings also wait during a download, which needs only the
- * renewal. */
+ * renewal. kazoo sends none while it reads a reply, so receiving that is a sign of life too. */
 static void on_delay_check(struct timer *timer)
 {
     struct zk_client *client = container_of(timer, struct zk_client, timer);
@@ -282,8 +283,11 @@ static void on_delay_check(struct timer *timer)
     timer_set(front_timers(client->front->carrier), timer,
               client->znode.session.timeout_ms / DELAY_CHECKS + 1);
     uint64_t backlog = backlog_of(client);
-    bool alive =
-        client->heard || backlog != client->backlog || (delayed && backlog >= RAW_BACKLOG_HIGH);
+    uint64_t delivered = client->call->stream.session->progress;
+    bool alive = client->heard || backlog != client->backlog ||
+                 (delayed ? backlog >= RAW_BACKLOG_HIGH : delivered != client->delivered);
+    client->delivered = delivered;
+    call_send_action(client->call, (struct mail){.kind = ACTION_PROBE}, BYTES_EMPTY);
     client->heard = false;
     client->backlog = backlog;
     if (alive && !delayed)

@@ -95,9 +95,10 @@ struct zk_client {
     struct buffer audited; /* the paths of outstanding writes, if they go to the audit log */
 
     struct rate_delay delay;
-    uint64_t backlog; /* the input that the transport held at the last check during a delay */
-    bool heard;       /* it has sent something since that check */
-    bool pinging;     /* `timer` is set for such a check */
+    uint64_t backlog;   /* the input that the transport held at the last check during a delay */
+    uint64_t delivered; /* the connection's progress at the last check */
+    bool heard;         /* it has sent something since that check */
+    bool pinging;       /* `timer` is set for such a check */
 
     struct znode_id *ids;   /* znode.ids */
     size_t ids_bytes;       /* their size, which every write carries */

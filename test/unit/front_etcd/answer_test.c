@@ -250,13 +250,18 @@ static void a_huge_response_waits_for_the_express_lane(void **state)
     struct exchange *large[9];
     fill(rig, 8, 100 * KIB);
     rig->lazy = true;
+    rig->replica->hold = true;
     for (int i = 0; i < 9; i++)
-        large[i] = rig_call(rig, KV "Txn", reading_of(&reading, 1, false));
-    assert_true(rig->front->lanes[LANE_EXPRESS].used > 2 * MIB);
+        large[i] = rig_call(rig, KV "Txn", reading_of(&reading, 1, true));
+    rig_turn(rig);
+    assert_in_range(rig->front->lanes[LANE_EXPRESS].used, 2 * MIB, 3 * MIB);
     for (int i = 0; i < 3; i++)
         rig_reset(large[i]);
     rig_turn(rig);
-    (void)rig_call(rig, KV "Txn", reading_of(&reading, 9, false));
+    (void)rig_call(rig, KV "Txn", reading_of(&reading, 9, true));
+    assert_int_equal(rig->front->lanes[LANE_HUGE].used, 0);
+    rig->replica->hold = false;
+    fake_replica_release(rig->replica);
     take_all(rig);
     assert_int_equal(rig->front->calls_cut, 0);
     rig_close(rig);
