@@ -11,18 +11,45 @@
  * still sees the deletion, though not the previous value. */
 #include "store/store_internal.h"
 
-#define HASH_BYTES_A_VERSION 1024u /* hashing these takes as long as freeing one version */
+#define HASH_BYTES_A_VERSION 1024u  /* hashing these takes as long as freeing one version */
+#define REBASED_BYTES_A_VERSION 64U /* likewise */
 
 /* Frees a version that was removed from the history. If its key has left the tree, the key is freed
  * with its oldest version. */
 static void compaction_free(struct store *store, struct version *v)
 {
-    if (v->prev == NULL && v->key->newest == NULL)
-        key_free(&store->mem, v->key);
+    struct key *orphan = v->prev == NULL && v->key->newest == NULL ? v->key : NULL;
     store->garbage -= version_cost(v);
     store->compression.saved -= version_saving(v);
-    version_free(&store->mem, v);
+    if (list_empty(&store->savers) || !savers_keep(store, v))
+        version_free(&store->mem, v);
+    if (orphan != NULL)
+        key_free(&store->mem, orphan);
     store->counts.compacted++;
+}
+
+/* A delta that a backup keeps needs its base. So it is compressed again without one, unless the
+ * backup keeps that too. This is done for a whole run of deltas at the version after it, where all
+ * of them can still be read. Returns the work, in versions. */
+static uint64_t compaction_rebase(struct store *store, struct version *v)
+{
+    struct arena *arena = &store->compression.scratch;
+    bool leaves = (v->flags & VERSION_GARBAGE) != 0;
+    uint64_t bytes = 0;
+    if (leaves && v->form == VALUE_DELTA)
+        return 0;
+    for (; v->prev != NULL && v->prev->form == VALUE_DELTA; v = v->prev, leaves = true) {
+        struct version *delta = v->prev;
+        struct store_change change;
+        if (!savers_lose_base(store, delta, leaves))
+            continue;
+        bytes += version_value_size(delta);
+        (void)compression_encode(store, delta, NULL,
+                                 compression_capacity(version_value_size(delta)), arena, &change);
+        version_replace(store, delta, version_new(&store->mem, delta->key, &change), v);
+        arena_reset(arena);
+    }
+    return bytes / REBASED_BYTES_A_VERSION;
 }
 
 /* Marks the version, so that the pass frees it on arrival. A version that an earlier pass kept is
@@ -89,6 +116,7 @@ static void compaction_end(struct store *store, size_t chunk)
     }
     store->compaction.active = false;
     store->compaction.floor = store->compaction.target;
+    savers_on_compacted(store);
 }
 
 bool compaction_slice(struct store *store, uint32_t budget)
@@ -107,6 +135,8 @@ bool compaction_slice(struct store *store, uint32_t budget)
         }
         compaction->mod = v->mod;
         compaction->sub = v->sub;
+        if (!list_empty(&store->savers))
+            budget -= (uint32_t)min_u64(compaction_rebase(store, v), budget - 1);
         compaction_visit(store, &position, v);
         chunk = position.chunk;
     }

@@ -3,10 +3,11 @@
  *
  * A saver runs in slices (bounded steps) while commands are applied, so it remembers its position
  * as a revision, not an address. Later writes have a higher revision and are left out. Compaction
- * never frees a version that a saver has yet to read.
+ * never frees a version that a saver has yet to read: it waits, or a backup keeps it (kept.h).
  *
  * The loader validates each record, on its own and against the earlier ones. So no input can
  * produce a state that commands could not have produced. */
+#include "store/kept.h"
 #include "store/store_internal.h"
 
 #define STORE_FORMAT 2
@@ -129,8 +130,10 @@ struct store_saver {
     bool ready;     /* the compaction pass that was running at its start is over */
     bool begun;     /* the header and the leases are written */
     bool backup;    /* it may be cancelled */
+    bool overtaken; /* compaction does not wait for it */
     bool rewinds;   /* it will go back to the first change */
     bool cancelled; /* `store` is NULL for that reason */
+    struct kept kept;
     uint64_t versions;
     uint64_t content;    /* the store's at the start, less the hashes of the versions seen since */
     uint32_t old_damage; /* how often it has been reported */
@@ -152,6 +155,8 @@ struct store_saver *store_save(struct store *store)
         .leases = store->leases_granted,
     };
     saver->content = store->content;
+    saver->ready = !store->compaction.active;
+    kept_init(&saver->kept, &store->kept_mem);
     saver->header.compressed = store->compression.enabled;
     if (store->compression.backlog > 0) {
         saver->header.mod = store->compression.mod;
@@ -173,15 +178,21 @@ struct store_saver *store_save_backup(struct store *store)
     return saver;
 }
 
-static bool saver_needs(const struct store_saver *saver, int64_t revision)
+static bool saver_blocks(const struct store_saver *saver, int64_t revision)
 {
-    return saver->rewinds || saver->mod <= revision;
+    return !saver->overtaken && (saver->rewinds || saver->mod <= revision);
+}
+
+static bool saver_will_read(const struct store_saver *saver, const struct version *v)
+{
+    return v->mod <= saver->header.begin.revision &&
+           (saver->rewinds || !version_precedes(v, saver->mod, saver->sub));
 }
 
 bool savers_need(const struct store *store, int64_t revision)
 {
     list_each (at, &store->savers) {
-        if (saver_needs(container_of(at, struct store_saver, link), revision))
+        if (saver_blocks(container_of(at, struct store_saver, link), revision))
             return true;
     }
     return false;
@@ -193,28 +204,84 @@ void savers_on_superseded(struct store *store, const struct version *v)
 {
     list_each (at, &store->savers) {
         struct store_saver *saver = container_of(at, struct store_saver, link);
-        bool passed = !saver_needs(saver, v->mod) ||
-                      (!saver->rewinds && v->mod == saver->mod && v->sub < saver->sub);
-        if (!passed && v->mod <= saver->header.begin.revision)
+        if (saver_will_read(saver, v))
             saver->content -= content_hash(v);
     }
 }
 
-uint32_t store_cancel_backups(struct store *store)
+void savers_on_compacted(struct store *store)
+{
+    list_each (at, &store->savers)
+        container_of(at, struct store_saver, link)->ready = true;
+}
+
+/* A backup that began during this pass reads only what the pass leaves. */
+static bool saver_keeps(const struct store_saver *saver, const struct version *v)
+{
+    return saver->overtaken && saver->ready && saver_will_read(saver, v);
+}
+
+bool savers_keep(struct store *store, struct version *v)
+{
+    bool kept = false;
+    list_each (at, &store->savers) {
+        struct store_saver *saver = container_of(at, struct store_saver, link);
+        if (!saver_keeps(saver, v))
+            continue;
+        if (!kept)
+            kept_detach(v, &store->mem, &store->kept_mem);
+        kept = true;
+        kept_add(&saver->kept, v, version_precedes(v, saver->mod, saver->sub));
+    }
+    return kept;
+}
+
+bool savers_lose_base(const struct store *store, const struct version *delta, bool base_leaves)
+{
+    list_each (at, &store->savers) {
+        const struct store_saver *saver = container_of(at, struct store_saver, link);
+        if (saver_keeps(saver, delta) && !(base_leaves && saver_keeps(saver, version_base(delta))))
+            return true;
+    }
+    return false;
+}
+
+uint32_t store_overtake_backups(struct store *store)
 {
     uint32_t count = 0;
     if (!store_work_blocked(store))
         return 0;
     list_each (at, &store->savers) {
         struct store_saver *saver = container_of(at, struct store_saver, link);
-        if (!saver->backup || !saver_needs(saver, compaction_next_target(store)))
-            continue;
-        list_remove(at);
-        saver->store = NULL;
-        saver->cancelled = true;
-        count++;
+        if (saver->backup && saver_blocks(saver, compaction_next_target(store))) {
+            saver->overtaken = true;
+            count++;
+        }
     }
     return count;
+}
+
+uint64_t store_kept_size(const struct store *store)
+{
+    return store->kept_mem.used;
+}
+
+static void saver_detach(struct store_saver *saver)
+{
+    if (saver->store != NULL)
+        kept_release(&saver->kept);
+    list_remove(&saver->link);
+    saver->store = NULL;
+}
+
+void store_cancel_backups(struct store *store)
+{
+    list_each (at, &store->savers) {
+        struct store_saver *saver = container_of(at, struct store_saver, link);
+        saver->cancelled = saver->overtaken;
+        if (saver->cancelled)
+            saver_detach(saver);
+    }
 }
 
 bool store_save_cancelled(const struct store_saver *saver)
@@ -222,13 +289,12 @@ bool store_save_cancelled(const struct store_saver *saver)
     return saver->cancelled;
 }
 
-/* A running compaction pass has partly unlinked version chains, so it is finished first. Later
- * passes wait for the saver. */
+/* A running compaction pass has partly unlinked version chains, so it is finished first. */
 bool store_save_ready(struct store_saver *saver)
 {
     ensure(saver->store != NULL);
-    saver->ready = saver->ready || !saver->store->compaction.active ||
-                   !compaction_slice(saver->store, COMPACTION_SLICE);
+    if (!saver->ready)
+        (void)compaction_slice(saver->store, COMPACTION_SLICE);
     return saver->ready;
 }
 
@@ -287,12 +353,16 @@ static bool saver_next(struct store_saver *saver, struct history_position *posit
                        struct store_change *ret_change)
 {
     const struct version *v = history_next(&saver->store->history, position);
+    /* A backup seeks its position anew for each change. */
+    const struct version *kept =
+        saver->overtaken ? kept_take(&saver->kept, v, saver->rewinds) : NULL;
+    v = kept != NULL ? kept : v;
     if (v == NULL || v->mod > saver->header.begin.revision) {
         if (!saver->rewinds && saver->content != 0)
             store_report_damage(saver->store, 0);
         return false;
     }
-    if (!saver->rewinds && v->key->newest == v && !version_tombstone(v))
+    if (!saver->rewinds && kept == NULL && v->key->newest == v && !version_tombstone(v))
         saver->content -= content_hash(v);
     saver->versions++;
     saver->mod = v->mod;
@@ -364,6 +434,7 @@ bool store_save_change(struct store_saver *saver, struct store_change *ret_chang
 void store_save_again(struct store_saver *saver)
 {
     ensure(saver->rewinds);
+    kept_rewind(&saver->kept);
     saver->rewinds = false;
     saver->versions = 0;
     saver->mod = 0;
@@ -372,16 +443,14 @@ void store_save_again(struct store_saver *saver)
 
 void savers_abandon(struct store *store)
 {
-    list_each (at, &store->savers) {
-        list_remove(at);
-        container_of(at, struct store_saver, link)->store = NULL;
-    }
+    list_each (at, &store->savers)
+        saver_detach(container_of(at, struct store_saver, link));
 }
 
 void store_save_end(struct store_saver *saver)
 {
     struct mem *mem = saver->mem;
-    list_remove(&saver->link);
+    saver_detach(saver);
     arena_release(&saver->values);
     mem_free(mem, saver->leases, saver->leases_count * sizeof *saver->leases);
     mem_free(mem, saver, sizeof *saver);

@@ -8,6 +8,7 @@ struct store *store_new(struct mem *mem)
 {
     struct store *store = mem_zero(mem, sizeof *store);
     store->mem = mem_within(mem);
+    store->kept_mem = mem_within(mem);
     store->leases_mem = mem_within(&store->mem);
     store->revision = 1;
     store->compaction.boost = 1;
@@ -49,7 +50,7 @@ void store_free(struct store *store)
     tree_release(&store->keys);
     watch_index_release(&store->watches);
     arena_release(&store->compression.scratch);
-    ensure(store->mem.used == 0);
+    ensure(store->mem.used == 0 && store->kept_mem.used == 0);
     mem_free(store->mem.parent, store, sizeof *store);
 }
 

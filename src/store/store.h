@@ -233,8 +233,13 @@ bool store_save_lost(const struct store_saver *saver);
 /* For other formats, such as etcd's, a saver can return the history change by change. */
 /* A saver for a backup. It walks twice (store_save_again), and it may be cancelled. */
 struct store_saver *store_save_backup(struct store *store);
-/* Cancels the backups that block a compaction; returns how many. */
-uint32_t store_cancel_backups(struct store *store);
+/* Lets compactions pass the backups that block one; returns how many. From then on, such a backup
+ * keeps the removed versions that it has yet to read. */
+uint32_t store_overtake_backups(struct store *store);
+/* The memory for those versions. It is not part of store_size. */
+uint64_t store_kept_size(const struct store *store);
+/* Cancels the backups that were overtaken. */
+void store_cancel_backups(struct store *store);
 bool store_save_cancelled(const struct store_saver *saver);
 /* The revision at which the walk began. */
 int64_t store_save_revision(const struct store_saver *saver, int64_t *ret_compacted);

@@ -49,7 +49,8 @@ struct compression {
 #define RANGE_COUNTS 128U /* lists whose next page is counted quickly */
 
 struct store {
-    struct mem mem; /* counts what the store takes */
+    struct mem mem;      /* counts what the store takes */
+    struct mem kept_mem; /* counts what backups keep (kept.h) */
     struct tree keys;
     struct history history;
     int64_t revision;
@@ -138,8 +139,14 @@ void lease_free_all(struct store *store);
 void savers_abandon(struct store *store);
 /* The version is no longer current. */
 void savers_on_superseded(struct store *store, const struct version *v);
-/* Will any saver still read a version of this revision or an older one? */
+/* Must a compaction pass up to this revision wait for a saver? */
 bool savers_need(const struct store *store, int64_t revision);
+/* A compaction pass has ended. */
+void savers_on_compacted(struct store *store);
+/* A pass has removed the version. True: a backup keeps it, so it must not be freed. */
+bool savers_keep(struct store *store, struct version *v);
+/* Would a backup keep this delta without its base? `base_leaves`: the pass removes that too. */
+bool savers_lose_base(const struct store *store, const struct version *delta, bool base_leaves);
 
 /* Does an open reader have an older revision than this one? */
 bool readers_below(const struct store *store, int64_t revision);

@@ -15,6 +15,7 @@ struct version;
 struct key {
     union {
         struct version *newest; /* NULL: removed from the tree; kept until its versions are freed */
+        uint64_t keepers;       /* the key of a kept version: how many backups keep it (kept.h) */
         struct { /* a row of a keyspace without history: its value follows its bytes */
             uint32_t value_size;
             uint32_t written;
@@ -62,6 +63,11 @@ size_t version_size(const struct version *version);
 static inline bool version_tombstone(const struct version *version)
 {
     return (version->flags & VERSION_TOMBSTONE) != 0;
+}
+/* Is it before (mod, sub) in the history? */
+static inline bool version_precedes(const struct version *version, int64_t mod, uint32_t sub)
+{
+    return version->mod != mod ? version->mod < mod : version->sub < sub;
 }
 /* False for NULL and for a tombstone. */
 static inline bool version_lives(const struct version *version)

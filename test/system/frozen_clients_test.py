@@ -16,6 +16,7 @@ import jute
 import resp
 from hungry_test import window
 from prompt_readers_test import QUOTA, WIDE, grpc_frames, http_call, metric
+
 from proxy import Proxy
 
 FROZEN = 40
@@ -91,8 +92,8 @@ def healthy_clients(member):
 
 def crowds(member, proxy):
     """The name, the request of client `n`, and whether all of them get the same bytes."""
-    def etcd(path, message):
-        return freeze(member.client_port, http2.START + call(path, message))
+    def etcd(path, message, server=member):
+        return freeze(server.client_port, http2.START + call(path, message))
 
     def zookeeper(number):
         connect = jute.pack("s", jute.pack("iqiqs?", 0, 0, 40000, 0, bytes(16), False))
@@ -106,7 +107,7 @@ def crowds(member, proxy):
         ("watchers of different keys", lambda n: etcd(WATCH, watch_of(b"k%d" % n, start_revision=1)), False),
         ("ranges", lambda n: etcd(RANGE, api.RangeRequest(key=b"k%d" % n)), False),
         ("transactions", lambda n: etcd(TXN, txn_of(b"k%d" % n)), False),
-        ("watchers behind a proxy", lambda n: freeze(proxy.client_port, http2.START + call(WATCH, watch_of(b"k%d" % n, start_revision=1))), False),
+        ("watchers behind a proxy", lambda n: etcd(WATCH, watch_of(b"k%d" % n, start_revision=1), proxy), False),
         ("Consul readers of one prefix", lambda n: consul(0), True),
         ("Consul readers of different prefixes", consul, False),
         ("Redis readers of one stream", lambda n: freeze(member.client_port, resp.encode("XRANGE s0 - +")), True),

@@ -86,10 +86,7 @@ def overwrite(run, check, name, quota):
         check(f"{name}: memory is bounded", peak - idle < 1.3 * quota + budget, f"{peak // MIB} MiB")
     check.equal(f"{name}: no put fails", failed, 0)
     if backup:
-        error = backup.finish()
-        check("the backup is told why it ended", "blocked a compaction" in (error or ""), str(error))
-        check("the log says so", "cancelled a backup" in member.log_tail(1000))
-        check.equal("a backup that is read promptly succeeds", SlowBackup(member).finish(), None)
+        check.equal("the backup finishes", backup.finish(), None)
     made.stop()
 
 

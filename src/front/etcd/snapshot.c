@@ -1,7 +1,7 @@
 /* etcd's Maintenance.Snapshot: streams a backup (backup.h), as fast as the client reads it.
  *
- * Compaction waits for a snapshot in progress. So a client that stops reading is cut off, and the
- * replica cancels a backup that keeps the store above its quota. */
+ * A snapshot in progress keeps old versions in memory. So a client that stops reading is cut off,
+ * and the replica cancels a backup that keeps too much. */
 #include "front/etcd/backup.h"
 #include "front/etcd/download.h"
 #include "front/etcd/handler.h"
@@ -44,8 +44,8 @@ static void build_next(struct backup_stream *download)
     download->last = state == BACKUP_WHOLE;
     if (state == BACKUP_CANCELLED)
         call_fail_text(download->call, GRPC_RESOURCE_EXHAUSTED,
-                       "synod: the backup was cancelled because it blocked a compaction while "
-                       "the store was over its quota: read it faster, take it when there are "
+                       "synod: the backup was cancelled because the overwritten data that it had "
+                       "yet to read took too much memory: read it faster, take it when there are "
                        "fewer writes, or raise --quota-backend-bytes");
     else if (state == BACKUP_LOST)
         call_fail_text(download->call, GRPC_UNAVAILABLE,

@@ -1,15 +1,18 @@
 /* Runs the store's compaction in slices (bounded steps) between loop iterations, so that requests
- * are not delayed. When memory is short, the slices grow, and reads, backups and snapshots that
- * block it are cancelled. */
+ * are not delayed. When memory is short, the slices grow, it overtakes backups, and reads and
+ * snapshots that block it are cancelled. */
 #include "replica/storage/storage.h"
 #include "store/reader.h"
 
 #define STORE_WORK_BUDGET 2000
 #define BOOST_SCARCE 8U /* a slice then takes a few milliseconds */
 #define BOOST_OVERDRAWN 64U
+#define KEPT_BASE                                                                                  \
+    (UINT64_C(768) * 1024 * 1024) /* of the RAM that is recommended beside the store */
 
 struct compaction {
     uint64_t began_ns; /* 0: none is in progress */
+    uint64_t ceiling;  /* for the store and what overtaken backups keep; 0: none was overtaken */
 };
 
 void compaction_init(struct replica *r)
@@ -27,10 +30,30 @@ void compaction_on_applied(struct replica *r)
     r->store_work = !r->booting || store_work(machine_store(r->machine), STORE_WORK_BUDGET);
 }
 
+/* The ceiling starts from the memory in use, because a store can be far above its quota. */
+static void overtake_backups(struct replica *r, struct store *store)
+{
+    uint64_t quota = r->config.quota_bytes;
+    if (store_overtake_backups(store) > 0 && store_kept_size(store) == 0)
+        r->compaction->ceiling = quota_used(r) + min_u64(quota / 2, quota / 10 + KEPT_BASE);
+}
+
+static void bound_backups(struct replica *r, struct store *store)
+{
+    if (store_kept_size(store) == 0 ||
+        quota_used(r) + store_kept_size(store) <= r->compaction->ceiling)
+        return;
+    store_cancel_backups(store);
+    replica_log(r, LOG_WARN,
+                "cancelled a backup because the overwritten data that it had yet to read took too "
+                "much memory: read backups faster, or raise --quota-backend-bytes");
+}
+
 /* Refusing writes would not be enough, because they also arrive through other members. */
 void compaction_prioritize(struct replica *r)
 {
     struct store *store = machine_store(r->machine);
+    bound_backups(r, store);
     if (!store_compacting(store))
         return;
     bool overdrawn = quota_exceeded(r, 1);
@@ -39,10 +62,8 @@ void compaction_prioritize(struct replica *r)
         replica_log(r, LOG_WARN,
                     "cancelled reads that blocked a compaction while the store was over its "
                     "quota: look for slow clients, or raise --quota-backend-bytes");
-    if (overdrawn && store_cancel_backups(store) > 0)
-        replica_log(r, LOG_WARN,
-                    "cancelled a backup that blocked a compaction while the store was over its "
-                    "quota: read backups faster, or raise --quota-backend-bytes");
+    if (overdrawn)
+        overtake_backups(r, store);
     if (overdrawn && store_work_blocked(store))
         snapshots_postpone(r);
     r->store_work |= !store_work_blocked(store); /* what blocked it may have ended */

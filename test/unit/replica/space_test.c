@@ -353,17 +353,52 @@ static void versions_kept_for_a_reader_never_lower_the_ceiling_of_a_service(void
     cluster_free(c);
 }
 
-static void a_backup_that_blocks_a_compaction_is_cancelled_above_the_quota(void **state)
+static uint32_t count_changes(struct store_saver *backup)
+{
+    struct store_change change;
+    uint32_t count = 0;
+    assert_true(store_save_ready(backup));
+    while (store_save_change(backup, &change))
+        count++;
+    return count;
+}
+
+static void a_stalled_backup_survives_overwrites_of_three_quotas(void **state)
 {
     (void)state;
     struct cluster *c = cluster_new_with(30, 3, 0, QUOTA);
     assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
-    struct store_saver *backup = store_save_backup(store_of(c, 1));
-    assert_true(put_large(c, 0, 0));
-    compact(c, 0);
+    for (uint32_t i = 0; i < 8; i++)
+        assert_true(put_large(c, 0, i));
     cluster_run(c, SEC);
-    assert_false(store_save_lost(backup));
+    struct store_saver *backup = store_save_backup(store_of(c, 1));
+    assert_int_equal(count_changes(backup), 8);
+    store_save_again(backup);
     overwrite_and_compact(c, 1);
+    assert_false(store_save_lost(backup));
+    assert_int_equal(count_changes(backup), 8);
+    store_save_end(backup);
+    assert_int_equal(store_kept_size(store_of(c, 1)), 0);
+    assert_int_equal(alarms(c, 1), 0);
+    assert_null(cluster_violation(c));
+    cluster_free(c);
+}
+
+/* Once the backup keeps all of the first 56 values, the memory would be 1.75 quotas. */
+static void a_backup_that_keeps_too_much_is_cancelled_and_no_write_fails(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new_with(30, 3, 0, QUOTA);
+    struct store_saver *backup = NULL;
+    assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
+    for (uint32_t i = 0; i < 3 * 56; i++) {
+        assert_true(put_large(c, 0, i % 56));
+        if (i % 2 == 1)
+            compact(c, 0);
+        if (i == 56)
+            backup = store_save_backup(store_of(c, 1));
+        assert_true(store_size(store_of(c, 1)) + store_kept_size(store_of(c, 1)) < QUOTA / 10 * 17);
+    }
     assert_true(store_save_cancelled(backup));
     store_save_end(backup);
     assert_int_equal(alarms(c, 1), 0);
@@ -516,7 +551,8 @@ int main(void)
         cmocka_unit_test(one_full_disk_does_not_keep_the_others_from_writing),
         cmocka_unit_test(a_stalled_reader_is_cancelled_above_the_quota_and_no_write_fails),
         cmocka_unit_test(versions_kept_for_a_reader_never_lower_the_ceiling_of_a_service),
-        cmocka_unit_test(a_backup_that_blocks_a_compaction_is_cancelled_above_the_quota),
+        cmocka_unit_test(a_stalled_backup_survives_overwrites_of_three_quotas),
+        cmocka_unit_test(a_backup_that_keeps_too_much_is_cancelled_and_no_write_fails),
         cmocka_unit_test(a_snapshot_that_blocks_a_compaction_is_postponed_above_the_quota),
         cmocka_unit_test(writes_are_refused_far_above_the_quota_until_the_compaction_runs),
         cmocka_unit_test(the_slot_count_triggers_a_large_snapshot_only_after_enough_log),

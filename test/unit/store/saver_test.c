@@ -57,7 +57,7 @@ static void only_the_second_walk_of_a_backup_lets_a_compaction_run(void **state)
         if (walk == 0)
             store_save_again(backup);
     }
-    assert_int_equal(store_cancel_backups(store), 0);
+    assert_int_equal(store_overtake_backups(store), 0);
     store_save_end(backup);
     store_free(store);
     assert_int_equal(mem.used, 0);
