@@ -20,6 +20,7 @@ struct restored {
     uint64_t keys;
     uint64_t leases;
     uint32_t users;
+    uint64_t streams;
     uint64_t znodes;
     uint64_t consul_keys;
     uint64_t consul_instances; /* of services */
@@ -37,6 +38,10 @@ bool restore_directory(const struct database *database, const struct database_ch
                        struct restored *ret_restored);
 /* Restores in memory only, to verify a backup. */
 bool restore_try(const struct database *database, struct text *error, struct restored *ret_found);
+/* The same with a mode of --value-compression, or NULL. `ret_bytes`, unless it is NULL, gets the
+ * disk space that the restore would use. */
+bool restore_measure(const struct database *database, const char *compression, struct text *error,
+                     struct restored *ret_found, uint64_t *ret_bytes);
 
 /* --- Recovery from the loss of a quorum ------------------------------------------------------- */
 

@@ -382,6 +382,8 @@ def moves(s: Site) -> None:
     s.expect("a stale folder brings back no CA", s.hosts[0].install("--known-stamps", "none", folder="stale"), 1, False, "has CAs")
     s.hosts[0].do("mount", "-n", "-t", "tmpfs", "-o", "size=8m", "none", "/var/lib/synod")
     s.expect("a restore does not begin on a full disk", s.hosts[0].install("--check-restore"), 1, False, "64 MiB")
+    s.hosts[0].do("mount", "-n", "-o", "remount,size=100m", "/var/lib/synod")
+    s.expect("nor on one that is too small", s.hosts[0].install("--check-restore", "--data-bytes", str(50 << 20)), 1, False, "114 MiB")
     s.hosts[0].do("umount", "-n", "/var/lib/synod")
     m3.install("--stop")
     s.expect("a member that was left out does not start with its data", m3.install("--new-member"), 1, False, "second one")

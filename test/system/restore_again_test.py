@@ -1,9 +1,10 @@
 #!/usr/bin/python3
 """A restore is never undone silently, and the advice for an incomplete restore works.
 
-The parts: a restore that is repeated on one member after the other; members that a restore forgot; and a sole member that
-is restored again after its cluster has grown.
+The parts: a restore that is repeated on one member after the other; members that a restore forgot; a sole member that
+is restored again after its cluster has grown; the term after each of several restores; and a disk that is too small.
 """
+import json
 import os
 import shutil
 import subprocess
@@ -144,9 +145,37 @@ def sole_member(run, check):
     made.stop()
 
 
+def terms(run, check):
+    """Patroni rejects a lower term than it has seen. The last bump exceeds 32 bits."""
+    made = saved(run, "terms")
+    seen = 0
+    for engine, bump in (("multipaxos", 1), ("raft", 2), ("zab", 3), ("mencius", 4), ("fastpaxos", 5)):
+        restore(made.members, f"--bump-revision={bump}000000000", "--mark-compacted", "--engine", engine)
+        serve(made.members)
+        made.members[0].kill()
+        made.members[0].start()
+        made.as_root("put", "k", engine)
+        term = json.loads(ask(made.members[1], "get", "k", "--json"))["header"]["term"]
+        check(f"{engine}: the term exceeds the bump and all earlier terms", term > max(seen, bump * 10**9), term)
+        seen = term
+    made.stop()
+
+
+def small_disk(run, check):
+    made = saved(run, "small", size=1)
+    command = [run.binary, "snapshot", "restore", os.path.join(made.folder, "backup.db"), "--data-dir", made.members[0].data]
+    script = 'mount -t tmpfs -o size=8k none "$0" && echo full >"$0/lost+found" || exit 77; exec "$@"'
+    done = subprocess.run(["unshare", "-m", "sh", "-c", script, made.members[0].data, *command], capture_output=True, text=True,
+                          env=run.environment(), check=False)
+    if done.returncode == 77 or done.stderr.startswith("unshare"):
+        cluster.skip_part("a restore onto a small disk: it needs to mount a file system")
+    else:
+        check("a restore names the space that it needs", done.returncode == 1 and "it needs 1 MiB" in done.stderr, done)
+
+
 def test(run):
     check = cluster.Checks()
-    cluster.side_by_side([lambda part=part: part(run, check) for part in (one_at_a_time, forgotten, sole_member)], 300)
+    cluster.side_by_side([lambda part=part: part(run, check) for part in (one_at_a_time, forgotten, sole_member, terms, small_disk)], 300)
     check.finish()
 
 

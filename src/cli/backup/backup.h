@@ -22,6 +22,8 @@ struct save_output {
     char partial[PATH_MAX]; /* that it has until then */
 };
 
+extern const char output_busy[];
+
 /* These return NULL, or what is wrong. After a successful open, call output_close.
  * Opens a temporary file beside `path`. */
 const char *output_open_file(struct save_output *output, const char *path);
@@ -55,6 +57,24 @@ void snapshot_report(struct session *session, const struct saved *saved);
 void warn_unconfirmed(const char *name);
 /* Prints the problem with a file, unless it is NULL. */
 enum exit_code report_problem(const struct options *options, const char *name, const char *problem);
+
+/* series.c: the files of `synod backup`. Several clusters may share their directory. */
+#define SERIES_NAME_SIZE (sizeof "synod-20261221T202845Z-0123456789abcdef.db")
+
+/* The members that a backup lists. */
+struct origin {
+    uint64_t ids[2 * MEMBERS_MAX];
+    uint32_t count; /* 0: unknown */
+};
+
+struct origin origin_of(const char *path);
+/* Writes the name for a new backup: `stem` and ".db", with a member's ID between them if another
+ * cluster's file has that name. */
+void series_name(const char *directory, const char *stem, const struct origin *origin,
+                 char ret_name[SERIES_NAME_SIZE]);
+/* Deletes the cluster's old backups, but for `name` and the `keep` - 1 before it. */
+void series_prune(const char *directory, const char *name, int64_t keep,
+                  const struct origin *origin, const struct restored *newest);
 
 /* unwrap.c. If the file with these bytes comes from `consul snapshot save`, points `bytes` at the
  * backup in it. Returns NULL, or what is wrong. The caller frees `*ret_memory` if it was set. */

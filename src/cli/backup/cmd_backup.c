@@ -4,11 +4,10 @@
  * restored, in memory, from what was written. Until then, the file has a temporary name. */
 #include "cli/backup/backup.h"
 
-#include <fnmatch.h>
+#include <sys/file.h>
 
-#define NAME_FORMAT "synod-%Y%m%dT%H%M%SZ.db"
-#define NAME_SIZE (sizeof "synod-20261221T202845Z.db")
-#define UNCONFIRMED_NAME "unconfirmed.db" /* must not pass for the newest backup */
+#define STEM_FORMAT "synod-%Y%m%dT%H%M%SZ"
+#define UNCONFIRMED "unconfirmed" /* must not pass for the newest backup */
 
 static const struct option flags[] = {
     {"every", OPTION_DURATION, .group = "Backups", .preset = "0", .maximum = SECOND * 86400 * 366,
@@ -26,7 +25,8 @@ static const struct options_spec spec = {
         "Each backup is verified by reading it back and restoring it in memory. If a backup "
         "fails,\n"
         "the command reports it, keeps the older files, and tries again after the next interval.\n"
-        "If no endpoint has a quorum, it writes DIR/" UNCONFIRMED_NAME ", and deletes nothing.\n"
+        "If no endpoint has a quorum, it writes DIR/" UNCONFIRMED ".db, and deletes nothing.\n"
+        "It never replaces or deletes the backups of another cluster.\n"
         "The files have the format of synod snapshot save. Restore them with synod snapshot "
         "restore\n"
         "or with etcd's tools.\n" SESSION_EXIT_HELP,
@@ -36,67 +36,6 @@ static const struct options_spec spec = {
     .arguments_max = 1,
     .tables = {flags, session_flags},
 };
-
-/* Matches only files that this command has written. */
-static int is_backup(const struct dirent *entry)
-{
-    return fnmatch("synod-????????T??????Z.db", entry->d_name, 0) == 0;
-}
-
-/* Has the cluster gone back since this older backup, as after the loss of its data? Consul's keys
- * and znodes have no revision, so for them only their total loss shows that. */
-static bool is_ahead_of(const char *path, const struct restored *newest)
-{
-    char why[256];
-    struct text ignored = text_of(why, sizeof why);
-    struct database database;
-    struct database_status status;
-    struct restored found;
-    struct bytes bytes;
-    if (!file_map(path, &bytes))
-        return false;
-    bool ahead =
-        database_open(bytes, false, &ignored, &database) == STATUS_OK &&
-        database_status(&database, &ignored, &status) == STATUS_OK &&
-        (status.revision > newest->revision ||
-         (status.revision == newest->revision && newest->consul_keys + newest->znodes == 0 &&
-          restore_try(&database, &ignored, &found) && found.consul_keys + found.znodes > 0));
-    file_unmap(bytes);
-    return ahead;
-}
-
-/* Keeps the new backup `name` and the `keep` - 1 before it. Names are timestamps, so they sort
- * oldest first. A later name means that the clock is wrong, or was. Such a file may be the most
- * recent good backup or a stale one, so it is neither deleted nor counted. */
-static void forget(const char *directory, const char *name, int64_t keep,
-                   const struct restored *newest)
-{
-    struct dirent **entries = NULL;
-    char path[PATH_MAX];
-    int count = scandir(directory, &entries, is_backup, alphasort);
-    int dated = count;
-    while (dated > 0 && strcmp(entries[dated - 1]->d_name, name) > 0)
-        dated--;
-    if (dated < count)
-        print_safely(stderr,
-                     "warning: %s has %" PRIu64
-                     " file%s dated later than the new backup, up to %s; "
-                     "--keep ignores such files. Check this machine's clock, and if it is right, "
-                     "delete them\n",
-                     directory, COUNTED((uint64_t)(count - dated)), entries[count - 1]->d_name);
-    for (int i = 0; i < count; i++) {
-        snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
-        if ((i < dated - keep || i == dated - 2) && is_ahead_of(path, newest))
-            print_safely(stderr,
-                         "warning: %s is ahead of the new backup, so the cluster may have lost its "
-                         "data; --keep never deletes that file. Restore it, or delete it\n",
-                         path);
-        else if (i < dated - keep && unlink(path) != 0)
-            print_safely(stderr, "synod backup: %s: %s\n", path, strerror(errno));
-        free(entries[i]);
-    }
-    free(entries);
-}
 
 static bool restorable(const char *path, struct restored *ret_found)
 {
@@ -116,22 +55,65 @@ static bool restorable(const char *path, struct restored *ret_found)
     return good;
 }
 
-/* The file gets one of the two names only after it has been verified. */
-static enum exit_code save(struct session *session, const struct options *options, const char *path,
-                           const char *unconfirmed, struct saved *ret_saved,
-                           struct restored *ret_found)
+static void print_contents(const struct restored *found)
 {
+    if (found->keys > 0 || found->streams + found->znodes + found->consul_keys == 0)
+        printf(", %" PRIu64 " key%s", COUNTED(found->keys));
+    if (found->streams > 0)
+        printf(", %" PRIu64 " stream%s", COUNTED(found->streams));
+    if (found->znodes > 0)
+        printf(", %" PRIu64 " znode%s", COUNTED(found->znodes));
+    if (found->consul_keys > 0)
+        printf(", %" PRIu64 " Consul key%s", COUNTED(found->consul_keys));
+}
+
+struct made {
+    char stem[SERIES_NAME_SIZE];
+    char name[SERIES_NAME_SIZE];
+    char path[PATH_MAX];
+    struct saved saved;
+    struct restored found;
+    struct origin origin;
+};
+
+/* The backup of another cluster may be choosing its name too. A file system without locks is no
+ * reason to fail. */
+static const char *publish(struct save_output *output, const char *directory, struct made *made)
+{
+    int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (lock >= 0)
+        (void)flock(lock, LOCK_EX);
+    made->origin = origin_of(output->partial);
+    series_name(directory, made->saved.current ? made->stem : UNCONFIRMED, &made->origin,
+                made->name);
+    snprintf(made->path, sizeof made->path, "%s/%s", directory, made->name);
+    const char *problem = output_publish(output, made->path);
+    if (lock >= 0)
+        close(lock);
+    return problem;
+}
+
+/* The file gets its name only after it has been verified. */
+static enum exit_code save(struct session *session, const struct options *options,
+                           struct made *made)
+{
+    const char *directory = options->arguments[0];
     struct save_output output;
-    enum exit_code code = report_problem(options, path, output_open_file(&output, path));
+    snprintf(made->path, sizeof made->path, "%s/%s.db", directory, made->stem);
+    const char *problem = output_open_file(&output, made->path);
+    if (problem == output_busy) {
+        snprintf(made->path, sizeof made->path, "%s/%s-%08" PRIx32 ".db", directory, made->stem,
+                 (uint32_t)(uv_hrtime() ^ (uint64_t)getpid()));
+        problem = output_open_file(&output, made->path);
+    }
+    enum exit_code code = report_problem(options, made->path, problem);
     if (code != EXIT_CODE_OK)
         return code;
-    code = snapshot_save(session, options, false, &output, ret_saved);
-    if (code == EXIT_CODE_OK && !restorable(output.partial, ret_found))
+    code = snapshot_save(session, options, false, &output, &made->saved);
+    if (code == EXIT_CODE_OK && !restorable(output.partial, &made->found))
         code = EXIT_CODE_FAILED;
-    if (code == EXIT_CODE_OK) {
-        const char *chosen = ret_saved->current ? path : unconfirmed;
-        code = report_problem(options, chosen, output_publish(&output, chosen));
-    }
+    if (code == EXIT_CODE_OK)
+        code = report_problem(options, made->path, publish(&output, directory, made));
     output_close(&output);
     return code;
 }
@@ -139,33 +121,27 @@ static enum exit_code save(struct session *session, const struct options *option
 static enum exit_code make_in(struct session *session, const struct options *options)
 {
     const char *directory = options->arguments[0];
-    char name[NAME_SIZE];
-    char path[4096];
-    char unconfirmed[sizeof path];
+    struct made made;
     struct tm parts;
-    struct restored found;
-    struct saved saved;
     time_t now = time(NULL);
     gmtime_r(&now, &parts);
-    strftime(name, sizeof name, NAME_FORMAT, &parts);
-    if ((size_t)snprintf(path, sizeof path, "%s/%s", directory, name) >= sizeof path)
+    strftime(made.stem, sizeof made.stem, STEM_FORMAT, &parts);
+    if (strlen(directory) + SERIES_NAME_SIZE >= PATH_MAX)
         return usage_error(options, "the path DIR is too long");
-    snprintf(unconfirmed, sizeof unconfirmed, "%s/" UNCONFIRMED_NAME, directory);
-    enum exit_code code = save(session, options, path, unconfirmed, &saved, &found);
+    enum exit_code code = save(session, options, &made);
     if (code != EXIT_CODE_OK)
         return code;
-    if (!saved.current)
-        warn_unconfirmed(unconfirmed);
-    print_safely(stdout, "%s: %s, revision %" PRId64 ", %" PRIu64 " key%s",
-                 saved.current ? path : unconfirmed, format_size(saved.size).text, found.revision,
-                 COUNTED(found.keys));
-    if (found.consul_keys > 0)
-        printf(", %" PRIu64 " Consul key%s", COUNTED(found.consul_keys));
+    if (!made.saved.current)
+        warn_unconfirmed(made.path);
+    print_safely(stdout, "%s: %s, revision %" PRId64, made.path, format_size(made.saved.size).text,
+                 made.found.revision);
+    print_contents(&made.found);
     putchar('\n');
     fflush(stdout);
-    if (saved.current)
-        forget(directory, name, options_number(options, "keep"), &found);
-    snapshot_report(session, &saved);
+    if (made.saved.current)
+        series_prune(directory, made.name, options_number(options, "keep"), &made.origin,
+                     &made.found);
+    snapshot_report(session, &made.saved);
     return EXIT_CODE_OK;
 }
 

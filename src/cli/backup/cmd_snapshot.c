@@ -19,7 +19,7 @@ static const struct option flags[] = {
     {"engine", OPTION_STRING, .preset = ENGINE_DEFAULT, .choice = engine_choice,
      .help = "consensus algorithm of the new cluster"},
     {"bump-revision", OPTION_NUMBER, .preset = "0", .maximum = INT64_C(1) << 60, .hint = "N",
-     .help = "add N to the revision, so that clients never see it decrease"},
+     .help = "add N to the revision and the term, so that clients never see them decrease"},
     {"mark-compacted", OPTION_BOOL,
      .help = "mark all history as compacted, so that watchers must read the keys again"},
     {"lease-checkpoints", OPTION_BOOL,
@@ -215,8 +215,10 @@ static enum exit_code restore(const struct database *database, const struct opti
               "and restore that snapshot instead\n",
               stderr);
     fputs("warning: " SHARD_FORGOTTEN_WARNING "\n", stderr);
-    print_safely(stdout, "Restored %" PRIu64 " key%s%s %" PRIu64 " lease%s", COUNTED(restored.keys),
-                 restored.znodes > 0 ? "," : " and", COUNTED(restored.leases));
+    print_safely(stdout, "Restored %" PRIu64 " key%s", COUNTED(restored.keys));
+    if (restored.streams > 0)
+        printf(", %" PRIu64 " stream%s", COUNTED(restored.streams));
+    printf("%s %" PRIu64 " lease%s", restored.znodes > 0 ? "," : " and", COUNTED(restored.leases));
     if (restored.znodes > 0)
         printf(" and %" PRIu64 " znode%s", COUNTED(restored.znodes));
     print_safely(stdout, " into %s, at revision %" PRId64 ".\n", directory, restored.revision);
@@ -260,6 +262,8 @@ static enum exit_code with_file(const struct options *options)
                  " lease%s, %" PRIu32 " user%s",
                  path, found.revision, COUNTED(found.keys), COUNTED(found.leases),
                  COUNTED(found.users));
+    if (found.streams > 0)
+        printf(", %" PRIu64 " stream%s", COUNTED(found.streams));
     if (found.znodes > 0)
         printf(", %" PRIu64 " znode%s", COUNTED(found.znodes));
     putchar('\n');

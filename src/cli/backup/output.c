@@ -6,6 +6,7 @@
 #include <libgen.h>
 #include <sys/file.h>
 
+const char output_busy[] = "another command is saving this file";
 static const char not_a_file[] = "not a regular file";
 
 static bool is_open_as(const struct stat *file, int fd)
@@ -34,7 +35,7 @@ static const char *claim(int fd, const char *partial)
     struct stat file;
     if ((flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) || lstat(partial, &file) != 0 ||
         !is_open_as(&file, fd))
-        return "another command is saving this file";
+        return output_busy;
     return ftruncate(fd, 0) == 0 ? NULL : strerror(errno);
 }
 

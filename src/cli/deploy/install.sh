@@ -12,7 +12,7 @@ valid_until=0
 usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--new-member] [--known-stamps STAMP,...]
           [--may-stop yes|no] [--keep-root-hash]
        $0 --stop
-       $0 --check-restore
+       $0 --check-restore [--data-bytes N] [--file-bytes N]
        $0 --restore FILE --bump-revision N [--without NAME,...] [--force]
   --force         restart a member that the quorum needs, overwrite unknown settings, or restore a running member
   --keep-data     this host's data is meant for $name, although it had another name or cluster token
@@ -25,6 +25,8 @@ usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--new-member] [--know
                   new settings then count as a restart, even on a stopped member
   --stop          only stop the service
   --check-restore check that a restore could begin here, and change nothing
+  --data-bytes    the size of the restored data
+  --file-bytes    the size of the snapshot, which will be copied beside this script
   --restore       restore a snapshot, move the old data aside, and do not start
   --without       leave these members out of the restored cluster
 Exit codes: 0 success, 1 failure, 2 usage error, 3 the restart must wait, because the quorum needs the member,
@@ -42,6 +44,7 @@ record=/var/lib/synod-applied     # synod apply reads it without sudo
 key=/etc/synod/archive.key
 draft=/run/.$unit.draft
 own='# Settings for this host only go below this line. The install script keeps them.'
+data_bytes=0 file_bytes=0
 changed='' force='' keep_data='' new_peer_url='' known_stamps='' new_member='' check_only='' postponed='' stop='' snapshot='' bump='' without=''
 may_stop='' keep_hash=''
 
@@ -582,8 +585,12 @@ check_restore() {
     [ ! -e "$old_data/identity" ] || [ -z "$(token "$settings")" ] || [ "$(token "$settings")" = "$(token "$wanted")" ] ||
         fail "this host has the data of a cluster with another token. If it is the right host, stop $unit, and move the" \
             "contents of $old_data away"
-    [ ! -d "$data" ] || [ "$(df -k --output=avail "$data/" | tail -n 1)" -ge 65536 ] ||
-        fail "$data has less than 64 MiB free. A restore keeps the old data, so free enough space for the new data"
+    disk=$data
+    while [ ! -d "$disk/" ]; do disk=${disk%/*}; done
+    needed=$((data_bytes / 1048576 + 64)) # the log needs the rest
+    [ "$(stat -L -c %d "$here")" != "$(stat -L -c %d "$disk/")" ] || needed=$((needed + file_bytes / 1048576))
+    [ "$(df -k --output=avail "$disk/" | tail -n 1)" -ge $((needed * 1024)) ] ||
+        fail "$data has less than $needed MiB free. A restore keeps the old data, so free enough space for the new data"
 }
 
 restore() {
@@ -638,6 +645,11 @@ while [ $# -gt 0 ]; do
     --keep-root-hash) keep_hash=yes ;;
     --check-restore) check_only=yes ;;
     --stop) stop=yes ;;
+    --data-bytes | --file-bytes)
+        case ${2-} in '' | *[!0-9]* | 0?*) misused "$1 needs a number" ;; esac
+        if [ "$1" = --data-bytes ]; then data_bytes=$2; else file_bytes=$2; fi
+        shift
+        ;;
     --known-stamps | --may-stop | --restore | --bump-revision | --without)
         [ -n "${2-}" ] || misused "$1 needs a value"
         case $1 in

@@ -204,6 +204,19 @@ uint64_t database_history_bytes(const struct database *database)
     return size;
 }
 
+uint64_t database_term(const struct database *database)
+{
+    struct bolt_cursor pairs;
+    struct bytes key;
+    struct bytes value;
+    bool found = !is_legacy(database) && bolt_bucket(&database->file, "meta", &pairs);
+    while (found && bolt_next(&pairs, &key, &value)) {
+        if (bytes_is(key, "term") && value.size == sizeof(uint64_t))
+            return load_be64(value.data);
+    }
+    return 0;
+}
+
 static bool each_change(const struct database *database, struct store_loader *loader)
 {
     struct bolt_cursor pairs;

@@ -50,6 +50,8 @@ struct database_change {
 /* The size of its keys and values. Unlike the file's size, it is equal on all members of an etcd.
  */
 uint64_t database_history_bytes(const struct database *database);
+/* The term of the member that wrote it; 0: unknown. */
+uint64_t database_term(const struct database *database);
 /* Loads the whole history into an empty store. */
 enum status database_restore(const struct database *database, const struct database_change *change,
                              struct store *store, struct text *error) MUST_CHECK;

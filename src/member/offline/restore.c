@@ -10,12 +10,19 @@
 #include "member/offline/target.h"
 #include "service/consul/read.h"
 #include "service/kv/command.h"
+#include "service/stream/read.h"
 #include "service/znode/read.h"
 #include "store/import_leases.h"
+
+#include <inttypes.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
 
 #define FIRST_SLOT 1u
 /* A smaller backup is restored as earlier releases do, and the new cluster compresses it itself. */
 #define COMPRESSED_FROM_BYTES (UINT64_C(256) * 1024 * 1024)
+#define TERM_MAX (UINT64_C(1) << 61) /* of a backup; with any bump, the term fits 63 bits */
+#define SLICE_FRAMING 64U            /* more than the file adds to each slice of a snapshot */
 
 struct writing {
     struct offline offline;
@@ -47,6 +54,11 @@ static void set_root_hash(struct users *users, const char *hash)
     ensure(refusal == REFUSAL_NONE);
 }
 
+static uint64_t count_streams(const struct machine *machine)
+{
+    return streams_names(machine_keyspace(machine, KEYSPACE_STREAMS), BYTES_EMPTY, NULL).left;
+}
+
 /* The state machine at FIRST_SLOT; NULL on failure. */
 static struct machine *machine_of(const struct database *database,
                                   const struct database_change *change, const struct era *era,
@@ -76,6 +88,7 @@ static struct machine *machine_of(const struct database *database,
                                        .keys = store_keys(store),
                                        .leases = store_client_leases(store),
                                        .users = machine_users(machine)->users_count,
+                                       .streams = count_streams(machine),
                                        .znodes = znode_totals(machine).nodes,
                                        .consul_keys = consul.keys,
                                        .consul_instances = consul.instances,
@@ -87,6 +100,37 @@ static struct machine *machine_of(const struct database *database,
     }
     machine_free(machine);
     return NULL;
+}
+
+/* The size of the machine's snapshot file. */
+static uint64_t snapshot_bytes(struct machine *machine)
+{
+    struct machine_saver *saver = machine_save(machine);
+    struct buffer slice;
+    uint64_t size = 0;
+    buffer_init(&slice, mem_system(), SIZE_MAX / 2);
+    for (bool more = true; more; buffer_clear(&slice)) {
+        more = machine_save_next(saver, &slice);
+        size += slice.size + SLICE_FRAMING;
+    }
+    buffer_release(&slice);
+    machine_save_end(saver);
+    return size;
+}
+
+/* A file system without a fixed size reports a total of 0. */
+static bool check_space(const char *directory, struct machine *machine, struct text *error)
+{
+    struct statvfs disk;
+    if (statvfs(directory, &disk) != 0 || disk.f_blocks == 0)
+        return true;
+    uint64_t needed = snapshot_bytes(machine);
+    uint64_t available = (uint64_t)(geteuid() == 0 ? disk.f_bfree : disk.f_bavail) * disk.f_frsize;
+    return needed <= available ||
+           text_fail(error,
+                     "no space for the restored data: it needs %" PRIu64 " MiB, and %s has %" PRIu64
+                     " MiB free. Free some space or use a larger disk, and restore again",
+                     (needed >> 20) + 1, directory, available >> 20);
 }
 
 static bool produce(void *owner, struct buffer *slice)
@@ -121,25 +165,45 @@ static bool write_member(struct writing *writing, struct machine *machine,
     return identity_open(world, mem_system(), identity, 0, error, &made) == STATUS_OK;
 }
 
-bool restore_try(const struct database *database, struct text *error, struct restored *ret_found)
+bool restore_measure(const struct database *database, const char *compression, struct text *error,
+                     struct restored *ret_found, uint64_t *ret_bytes)
 {
-    static const struct database_change none = {.bump = 0};
     static const struct era any = {.number = 1, .cluster_version = 1};
-    struct machine *machine = machine_of(database, &none, &any, error, ret_found);
+    const struct database_change change = {.compression = compression};
+    struct machine *machine = machine_of(database, &change, &any, error, ret_found);
     if (machine == NULL)
         return false;
+    if (ret_bytes != NULL)
+        *ret_bytes = snapshot_bytes(machine);
     machine_free(machine);
     return true;
 }
 
-/* Members link only if their generations are equal. Without lease checkpoints, compression and a
- * hash for root, both the state and the generation are those that earlier releases restore. */
+bool restore_try(const struct database *database, struct text *error, struct restored *ret_found)
+{
+    return restore_measure(database, NULL, error, ret_found, NULL);
+}
+
+/* Patroni rejects a member whose term is below one that it has seen with the same cluster ID. The
+ * bump grows with each restore, and exceeds the number of elections since the backup. Never 0,
+ * because in Raft each slot has a term. */
+static uint64_t first_term(const struct database *database, const struct database_change *change)
+{
+    return change->bump > 0 ? min_u64(database_term(database), TERM_MAX) + (uint64_t)change->bump
+                            : 1;
+}
+
+/* Members link only if their generations are equal. Without a bump, lease checkpoints, compression
+ * and a hash for root, both the state and the generation are those that earlier releases restore.
+ */
 static uint64_t generation_of(const struct database *database, const struct database_change *change,
                               const struct store *store)
 {
     uint64_t generation =
         hash_bytes((uint64_t)change->bump, bytes_of(database->sum, DATABASE_SUM_SIZE));
     generation = hash_fold(generation, change->mark_compacted);
+    if (first_term(database, change) != 1)
+        generation = hash_fold(generation, first_term(database, change));
     if (store_has_lease_checkpoints(store))
         generation = hash_fold(generation, CLUSTER_VERSION_LEASE_CHECKPOINTS);
     if (store_compression_enabled(store))
@@ -155,7 +219,7 @@ bool restore_in_place(const struct database *database, const struct database_cha
 {
     struct era era = identity_era(identity);
     era.slot = FIRST_SLOT;
-    era.round = 1; /* of that slot: in Raft each slot has a term */
+    era.round = first_term(database, change);
     struct machine *machine = machine_of(database, change, &era, error, ret_restored);
     if (machine == NULL)
         return false;
@@ -163,7 +227,8 @@ bool restore_in_place(const struct database *database, const struct database_cha
     struct writing writing = {.status = STATUS_IO};
     target_make_parents(directory);
     bool begun = offline_open(&writing.offline, directory, error) && target_begin(directory, error);
-    bool good = begun && write_member(&writing, machine, identity, error);
+    bool good = begun && check_space(directory, machine, error) &&
+                write_member(&writing, machine, identity, error);
     if (good)
         target_finish(directory);
     else if (begun)

@@ -29,9 +29,11 @@ struct restore {
     struct apply *apply;
     const struct restore_request *request;
     struct restored found;
-    int64_t highest;    /* of all known revisions */
-    int64_t revision;   /* at which the restored cluster starts */
-    member_set running; /* when the run began */
+    uint64_t file_bytes;
+    uint64_t data_bytes; /* that the restore writes on each host */
+    int64_t highest;     /* of all known revisions */
+    int64_t revision;    /* at which the restored cluster starts */
+    member_set running;  /* when the run began */
     bool had_quorum;
     struct lines warnings;
 };
@@ -67,6 +69,16 @@ static const char *names(const struct restore *r, member_set set, const char *se
 
 /* --- Checks, which change nothing ------------------------------------------------------------- */
 
+/* NULL: the default. */
+static const char *compression_of(const struct description *description)
+{
+    for (size_t i = 0; i < description->settings_count; i++) {
+        if (strcmp(description->settings[i].name, "value-compression") == 0)
+            return description->settings[i].text;
+    }
+    return NULL;
+}
+
 static bool verify(struct restore *r)
 {
     char why[512];
@@ -77,7 +89,9 @@ static bool verify(struct restore *r)
         return false;
     if (!database.summed)
         return text_fail(&r->apply->why, "%s has no checksum, so it may be truncated.", file);
-    if (!restore_try(&database, &error, &r->found))
+    r->file_bytes = database.file.bytes.size + database.legacy_file_size;
+    if (!restore_measure(&database, compression_of(&r->apply->description), &error, &r->found,
+                         &r->data_bytes))
         return text_fail(&r->apply->why, "%s %s", file, why);
     r->highest = r->found.revision;
     return true;
@@ -321,7 +335,13 @@ static member_set start(const struct restore *r, member_set hosts)
 
 static bool check_all(const struct restore *r)
 {
-    const char *const arguments[] = {UNATTENDED, "--check-restore", NULL};
+    const char *const arguments[] = {UNATTENDED,
+                                     "--check-restore",
+                                     "--data-bytes",
+                                     arena_print(&r->apply->arena, "%" PRIu64, r->data_bytes),
+                                     "--file-bytes",
+                                     arena_print(&r->apply->arena, "%" PRIu64, r->file_bytes),
+                                     NULL};
     return on_hosts(r, present(r), "Checking", arguments, NULL) == present(r) ||
            text_fail(&r->apply->why, "\nNo host was changed.");
 }

@@ -1,0 +1,53 @@
+#!/usr/bin/python3
+"""Two clusters that share a directory for `synod backup` never replace or prune each other's files."""
+import os
+import re
+import subprocess
+import time
+
+import cluster
+import etcd_api as api
+import resp
+
+
+def test(run):
+    check = cluster.Checks()
+    keys, streams = (run.cluster(1, name=name).start().members[0] for name in ("keys", "streams"))
+    keys.api.Put(api.PutRequest(key=b"k", value=b"only-in-keys"), timeout=30)
+    resp.Client(streams.client_port)("XADD jobs * f only-in-streams")
+    directory = os.path.join(run.folder, "backups")
+
+    def begin(member):
+        return subprocess.Popen([run.binary, "backup", directory, "--keep=2", "--endpoints", member.endpoint, "--timeout=30s"], text=True,
+                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=run.environment())
+
+    def in_one_second(*members):
+        time.sleep(1.01 - time.time() % 1)
+        runs = [begin(member) for member in members]
+        outputs = [one.communicate()[0] for one in runs]
+        check.equal("the backups succeed", [one.returncode for one in runs], [0] * len(runs))
+        return outputs
+
+    def files_with(value):
+        found = []
+        for name in sorted(os.listdir(directory)):
+            with open(os.path.join(directory, name), "rb") as file:
+                found += [name] if value in file.read() else []
+        return found
+
+    [alone] = in_one_second(streams)
+    check("a backup of streams counts them", alone.endswith(", revision 1, 1 stream\n"), alone)
+    check("a name that does not collide is the plain one", re.fullmatch(r"synod-\d{8}T\d{6}Z\.db", os.listdir(directory)[0]))
+    for _ in range(3):
+        outputs = in_one_second(keys, streams)
+    check("the other cluster's files are pointed out", all("--keep ignores such files" in output for output in outputs), outputs)
+    theirs = files_with(b"only-in-streams")
+    check.equal("each cluster keeps its newest two", (len(files_with(b"only-in-keys")), len(theirs), len(os.listdir(directory))), (2, 2, 4))
+    for _ in range(2):
+        in_one_second(keys)
+    check.equal("one cluster's backups prune only its own", (files_with(b"only-in-streams"), len(os.listdir(directory))), (theirs, 4))
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args())
