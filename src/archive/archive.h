@@ -62,7 +62,8 @@ struct archive_position {
      * archived. So the archive has every write that was acknowledged by then. 0: none yet. */
     uint64_t covered_ms;
     uint64_t covered_slot;
-    int64_t revision;     /* no archived revision is higher */
+    int64_t
+        revision; /* it is archived, and at least that of covered_slot; 0.6 wrote an upper bound */
     uint64_t verified_ms; /* the newest covered time up to which a replay has succeeded */
 };
 
@@ -119,6 +120,8 @@ enum archive_result {
  * Borrows the bucket. NULL on failure. */
 struct archive *archive_open(struct bucket *bucket, const uint8_t *key, bool writes,
                              struct text *error);
+/* Is it certain that archive_open would create an archive? */
+bool archive_is_absent(struct bucket *bucket);
 /* Accepts NULL. */
 void archive_close(struct archive *archive);
 /* Was the last failure one of the bucket, which may pass, instead of a wrong key or damage? After

@@ -147,9 +147,9 @@ bool archive_is_present(struct archive *archive, struct text *error)
     if (result != BUCKET_MISSING)
         return result == BUCKET_OK || bucket_failed(archive);
     archive->may_retry = archive->missing = true;
-    return text_fail(error,
-                     "the archive has disappeared: check that its disk is mounted; if it was "
-                     "deleted, restart the archiver to begin a new one");
+    return text_fail(
+        error, "the archive has disappeared: check that its disk is mounted; if it was "
+               "deleted, run `synod archive retire` and restart the archiver to begin a new one");
 }
 
 static bool was_read(struct archive *archive, const char *name, enum bucket_result result,
@@ -255,6 +255,21 @@ static bool note_any(void *owner, const char *name)
     return false;
 }
 
+bool archive_is_absent(struct bucket *bucket)
+{
+    char why[ARCHIVE_ERROR_SIZE];
+    struct text ignored = text_of(why, sizeof why);
+    struct buffer marker;
+    bool used = false;
+    buffer_init(&marker, mem_system(), BUCKET_PEEK_SIZE);
+    enum bucket_result result = bucket_peek(bucket, MARKER_NAME, &marker, &ignored);
+    buffer_release(&marker);
+    if (result == BUCKET_FAILED)
+        return bucket_path_missing(bucket);
+    return result == BUCKET_MISSING &&
+           bucket_list(bucket, HISTORY_FOLDER, NULL, note_any, &used, &ignored) && !used;
+}
+
 /* Creates the marker if `writes`, and reads it. */
 static bool create_marker(struct archive *archive, struct bytes marker, bool writes,
                           struct text *error)
@@ -278,6 +293,8 @@ static bool open_marker(struct archive *archive, bool encrypted, bool writes, st
 {
     struct object_name text = marker_of(archive, encrypted);
     struct bytes marker = bytes_text(text.text);
+    if (writes && !bucket_make(archive->bucket, error))
+        return bucket_failed(archive);
     enum bucket_result result = bucket_get(archive->bucket, MARKER_NAME, &archive->stored, error);
     if (result == BUCKET_FAILED)
         return bucket_failed(archive);

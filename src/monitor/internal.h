@@ -53,8 +53,9 @@ struct monitor {
     uint64_t hit_ns[HIT_KINDS];      /* when the limit last affected a request; 0: never */
     uint16_t failed_trials[MEMBERS_MAX]; /* nodes */
     uint32_t failed_trials_count;
-    uint64_t archiver_since_ns; /* when it first reported to this member; 0: it has not */
-    uint64_t backups_aged_ms;   /* the uptime at which the backups' ages were last advanced */
+    uint64_t archiver_since_ns;  /* when it first reported to this member; 0: it has not */
+    uint64_t backups_aged_ms;    /* the uptime at which the backups' ages were last advanced */
+    struct saved_text *archives; /* see archives.c */
     struct link_wait link_wait;
     void (*on_linked)(void *owner); /* NULL: the member has not caught up, or it was called */
     struct forecast forecast;
@@ -73,6 +74,12 @@ void monitor_refresh(struct monitor *m, const struct monitor_query *query);
 /* Refreshes only the members of the view. It compares no states, so the replica's callbacks may
  * call it. */
 void monitor_refresh_links(struct monitor *m);
+
+/* archives.c: the archives that this member remembers. */
+void archives_open(struct monitor *m);
+/* Adds the archive in the member's own report, or forgets all if the archiver is retired. */
+void archives_update(struct monitor *m);
+void archives_close(struct monitor *m);
 
 /* ready.c: calls `on_linked` once the wait for links is over. */
 void ready_tick(struct monitor *m);

@@ -309,9 +309,15 @@ static void adopt_backups(struct monitor *m, const struct view_member *member)
         own->archive_clock_ms = advanced(member, peer->archive_clock_ms, now);
         own->archive_age_ms =
             advanced(member, peer->archive_age_ms, backup_age(peer->archive_covered_ms, now));
-        own->retention_stalled = peer->retention_stalled;
-    } else if (peer->archive_sequence == own->archive_sequence) {
-        own->retention_stalled |= peer->retention_stalled; /* an earlier release drops it */
+        own->retention_stalled = own->archive_id = own->archive_fault = 0;
+        own->archiver_tls = (struct report_tls){0};
+    }
+    if (peer->archive_sequence == own->archive_sequence) { /* an earlier release drops these */
+        own->retention_stalled |= peer->retention_stalled;
+        own->archive_id = max_u64(own->archive_id, peer->archive_id);
+        own->archive_fault = max_u64(own->archive_fault, peer->archive_fault);
+        if (peer->archiver_tls.expires_s != 0)
+            own->archiver_tls = peer->archiver_tls;
     }
     if (peer->snapshot_sequence > own->snapshot_sequence) {
         own->snapshot_sequence = peer->snapshot_sequence;
@@ -533,6 +539,7 @@ static void on_tick(uv_timer_t *timer)
     uint64_t elapsed_ms = ms_since(m, last != NULL ? last->at_ns : m->opened_ns);
     observe(m);
     log_difference(m);
+    archives_update(m);
     ready_tick(m);
     /* At most one pass per second. */
     if (!m->status.installing && (elapsed_ms >= 1000 || m->consul.position > 0))
@@ -620,11 +627,16 @@ void monitor_report_backup(struct monitor *m, const struct monitor_backup *backu
     if (!backup->stopped && is_outdated(own, covered, age))
         return;
     own->archive_sequence = max_u64(now, own->archive_sequence + 1);
-    if (backup->stopped &&
-        own->archive_due_ms == 0) { /* none has reported, but one may be expected */
+    own->archive_fault = backup->fault;
+    own->archiver_tls = backup->tls;
+    if (backup->stopped || covered != 0)
+        own->archive_id = backup->archive_id;
+    if (backup->stopped) {
         own->archive_state = ARCHIVE_STOPPED;
-        return;
+        archives_update(m);
     }
+    if (backup->stopped && own->archive_due_ms == 0)
+        return; /* none has reported, but one may be expected */
     own->archive_covered_ms = covered != 0 ? covered : own->archive_covered_ms;
     own->archive_age_ms = covered != 0 ? age : own->archive_age_ms;
     own->archive_clock_ms = now;
@@ -658,6 +670,7 @@ struct monitor *monitor_open(const struct monitor_config *config)
     (void)bytes_to_string(bytes_text(SYNOD_VERSION), m->own.version, sizeof m->own.version);
     (void)bytes_to_string(bytes_text(config->metrics_url), m->own.metrics_url,
                           sizeof m->own.metrics_url);
+    archives_open(m);
     (void)uv_timer_init(config->loop, &m->timer);
     (void)uv_timer_start(&m->timer, on_tick, TICK_MS, TICK_MS);
     return m;
@@ -671,5 +684,6 @@ static void on_closed(uv_handle_t *timer)
 
 void monitor_close(struct monitor *m)
 {
+    archives_close(m);
     uv_close((uv_handle_t *)&m->timer, on_closed);
 }

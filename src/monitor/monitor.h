@@ -91,10 +91,15 @@ struct monitor_backup {
     bool lost;           /* the archive no longer covers the time that was reported before */
     bool stopped;        /* the archiver is retired, so no report is expected */
     bool retention_stalled;
+    uint64_t archive_id; /* identifies an archive in a directory; 0: none */
+    enum archive_fault fault;
+    struct report_tls tls; /* the archiver's certificate */
 };
 
 /* The members pass the newest report of each kind on to each other. It is not stored on disk. */
 void monitor_report_backup(struct monitor *monitor, const struct monitor_backup *backup);
+/* Has an archiver reported this archive since the last `synod archive retire`? That is on disk. */
+bool monitor_knows_archive(const struct monitor *monitor, uint64_t archive_id);
 
 /* The current report of each voter, or NULL, borrowed until the next call of the monitor. Returns
  * the number of voters. */

@@ -409,10 +409,50 @@ bool archive_is_overdue(const struct report *report, uint64_t in_ms)
 }
 
 #define BEHIND "Read the archiver's log, and check that its directory or bucket can be written."
+#define ARCHIVER_CERTIFICATE "the archiver's certificate, or its CA, "
+#define RENEW_ARCHIVER "Renew the files of its --cert and --key. " RELOADED
 #define OVERDUE                                                                                    \
     "the archiver has stopped reporting: its report is overdue by %s, so new writes may have no "  \
     "backup\n"                                                                                     \
     "Read its log, and start it again. If it was stopped for good, run `synod archive retire`."
+
+static void find_archiver_certificate(const struct view *view, const struct report_tls *tls,
+                                      struct cluster_health *health)
+{
+    enum certificate_state state = state_of(view, tls);
+    uint64_t left_s = tls->expires_s - min_u64(view->wall_ms / 1000, tls->expires_s);
+    if (state == CERTIFICATE_VALID)
+        return;
+    if (state == CERTIFICATE_EXPIRED)
+        health_warn(health, "certificate expired", 0,
+                    ARCHIVER_CERTIFICATE
+                    "has expired: it cannot open new connections\n" RENEW_ARCHIVER);
+    else if (left_s <= warning_s(tls))
+        health_warn(health, "certificate expiring", 0,
+                    ARCHIVER_CERTIFICATE
+                    "expires in %s: unless it is renewed, backups stop\n" RENEW_ARCHIVER,
+                    span_of(left_s).text);
+    else
+        health_notice(health, "certificate expiring", 0,
+                      ARCHIVER_CERTIFICATE "expires in %s\n" RENEW_ARCHIVER, span_of(left_s).text);
+    described_advise(view, health, REMEDY_RENEWAL);
+}
+
+static void find_archive_fault(const struct report *own, struct cluster_health *health)
+{
+    if (own->archive_fault == ARCHIVE_GONE)
+        health_warn(health, "archive behind", 0,
+                    "the archive is gone: the archiver finds none where it has written one, so new "
+                    "writes have no backup\n"
+                    "Check that its volume is mounted; the archiver then continues. If the archive "
+                    "is lost for good, run `synod archive retire`, and restart the archiver.");
+    else if (own->archive_fault == ARCHIVE_SHARED)
+        health_warn(health, "archive retention", 0,
+                    "the archive is shared with another cluster: it can grow without limit, and an "
+                    "export can have the wrong cluster's data\n"
+                    "Give one of the two archivers a new, empty location. To restore from this "
+                    "archive, pass a --history from `synod archive list`.");
+}
 
 /* The observer's own report has the newest of all (monitor.c). */
 void health_find_archive(const struct view *view, struct cluster_health *health)
@@ -424,6 +464,11 @@ void health_find_archive(const struct view *view, struct cluster_health *health)
     uint64_t late_ms = own->archive_clock_ms - min_u64(own->archive_due_ms, own->archive_clock_ms);
     if (overdue && health->leader < 0)
         return; /* an archiver reports only while the cluster serves */
+    find_archiver_certificate(view, &own->archiver_tls, health);
+    if (!overdue)
+        find_archive_fault(own, health);
+    if (!overdue && own->archive_fault == ARCHIVE_GONE)
+        return;
     if (overdue && late_ms == 0)
         health_warn(health, "archive overdue", 0,
                     "the archiver may have stopped: its last report is dated in the future\n"

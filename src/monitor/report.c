@@ -82,6 +82,10 @@ static const struct {
     {FIGURE(archive_age_ms)},
     {FIGURE(snapshot_age_ms)},
     {FIGURE(set_aside)},
+    {FIGURE(archive_id)},
+    {FIGURE(archive_fault)},
+    {"archiver_certificate_expires_s", offsetof(struct report, archiver_tls.expires_s)},
+    {"archiver_certificate_life_s", offsetof(struct report, archiver_tls.life_s)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

@@ -53,6 +53,12 @@ enum archive_state {
     ARCHIVE_STOPPED,
 };
 
+enum archive_fault {
+    ARCHIVE_FINE,
+    ARCHIVE_GONE,
+    ARCHIVE_SHARED, /* with another cluster */
+};
+
 struct report {
     uint64_t leader; /* the node that it considers the leader; 0: none */
     uint64_t term;
@@ -120,6 +126,9 @@ struct report {
     uint64_t archive_clock_ms; /* the present, on the clock that gave archive_due_ms */
     uint64_t archive_age_ms;   /* this and the next: since the covered time */
     uint64_t snapshot_age_ms;
+    uint64_t archive_id;            /* the last one that had a covered time; 0: none */
+    uint64_t archive_fault;         /* enum archive_fault */
+    struct report_tls archiver_tls; /* only its expiry and life */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

@@ -62,7 +62,12 @@ static void add_backup(struct summary *s)
     if (own->archive_sequence != 0 && (own->archive_due_ms != 0 || s->view->expects_archiver)) {
         archive =
             json_pack("{sI ss}", "covered_ms", (json_int_t)own->archive_covered_ms, "state", state);
-        if (own->archive_covered_ms == 0)
+        if (own->archiver_tls.expires_s != 0)
+            json_object_set_new(archive, "certificate_expires_s",
+                                json_integer((json_int_t)own->archiver_tls.expires_s));
+        if (own->archive_fault == ARCHIVE_GONE)
+            text_print(&s->line, "archiver %s, its archive is gone", word);
+        else if (own->archive_covered_ms == 0)
             text_print(&s->line, "archiver %s, nothing covered yet", word);
         else
             text_print(&s->line, "archiver %s, covered until %s ago", word,
@@ -84,6 +89,19 @@ static void add_backup(struct summary *s)
     level = worse(level, level_of(s, "archive retention"));
     end_line(s, "backup", "Backup",
              worse(level, worse(level_of(s, "archive behind"), level_of(s, "archive overdue"))));
+}
+
+/* Only if it precedes that of the members. */
+static void say_archiver_expiry(struct summary *s, uint64_t members_s)
+{
+    uint64_t expires_s = s->monitor->own.archiver_tls.expires_s;
+    uint64_t now_s = s->view->wall_ms / 1000;
+    if (expires_s == 0 || expires_s >= members_s)
+        return;
+    if (expires_s > now_s)
+        text_print(&s->line, "; the archiver's expires in %s", span_of(expires_s - now_s).text);
+    else
+        text_add(&s->line, "; the archiver's has expired");
 }
 
 static void add_certificate(struct summary *s)
@@ -113,7 +131,8 @@ static void add_certificate(struct summary *s)
     else if (s->line.size == 0)
         text_print(&s->line, "next expiry in %s (%s, for %s)",
                    span_of(first.expires_s - s->view->wall_ms / 1000).text, name, port);
-    enum level level = say_unreported(s);
+    say_archiver_expiry(s, first.expires_s);
+    enum level level = worse(say_unreported(s), level_of(s, "certificate expired"));
     end_line(s, "certificate", "Certificate",
              first.state == CERTIFICATE_EXPIRED || view_bad_certificates(s->view) != 0
                  ? LEVEL_WARNING

@@ -28,6 +28,7 @@
     180 /* a later due time comes from a wrong clock, and counts as overdue                        \
          */
 #define ARCHIVE_WARNING_S 86400 /* after this, an overdue one is a notice, unless expected */
-#define ARCHIVE_EXPECTED_S 300  /* for the first report, once the cluster serves */
+/* For the first report, once the cluster serves. Members keep the log for 120 s. */
+#define ARCHIVE_EXPECTED_S 80
 
 #endif

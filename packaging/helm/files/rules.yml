@@ -209,13 +209,13 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Nothing expires in the archive of {{ $labels.job }} {{ $labels.cluster_id }}. Read the archiver's log."
+          summary: "The archive of {{ $labels.job }} {{ $labels.cluster_id }} can grow without limit; `synod status` says why."
           runbook: doc/operations/archive.md#outages
       - alert: SynodArchiveOverdue
         expr: >-
           max by (job, namespace, cluster, cluster_id) ((synod_warning{kind="archive overdue"} + synod_notice{kind="archive overdue"})
           * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
-        for: 5m
+        for: 30s
         labels: {severity: critical}
         annotations:
           summary: "The archiver of {{ $labels.job }} {{ $labels.cluster_id }} has stopped reporting. Start it, or run `synod archive retire`."

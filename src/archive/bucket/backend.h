@@ -25,6 +25,7 @@ struct bucket_backend {
     enum bucket_result (*peek)(struct bucket *bucket, const char *name, struct buffer *into,
                                struct text *error);
     void (*expect)(struct bucket *bucket, const char *name);
+    bool (*make)(struct bucket *bucket, struct text *error);
 };
 
 /* The first field of each kind's own struct. */

@@ -89,3 +89,8 @@ bool bucket_list(struct bucket *bucket, const char *folder, const char *after,
     const struct bucket_listing listing = {folder, start, visit, owner};
     return bucket->backend->list(bucket, &listing, error);
 }
+
+bool bucket_make(struct bucket *bucket, struct text *error)
+{
+    return bucket->backend->make == NULL || bucket->backend->make(bucket, error);
+}

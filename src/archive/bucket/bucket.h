@@ -16,7 +16,7 @@ struct net_loop;
 /* What is NULL or zero comes from the AWS_* variables, or has its default. */
 struct bucket_config {
     const char *location; /* a directory, or s3://BUCKET/PREFIX */
-    bool create;          /* create a missing directory */
+    bool create;          /* a directory may be missing, if bucket_make could create it */
     const char *endpoint;
     const char *region;
     const char *addressing;       /* "auto", "path" or "virtual" */
@@ -37,6 +37,8 @@ enum bucket_result {
 
 /* NULL on failure. The configuration's strings must outlive the bucket. */
 struct bucket *bucket_open(const struct bucket_config *config, struct text *error);
+/* Creates the directory, if it is one and is missing. */
+bool bucket_make(struct bucket *bucket, struct text *error);
 /* Accepts NULL. The loop of `net` must still exist. */
 void bucket_close(struct bucket *bucket);
 /* The host of the S3 server, with its port unless that is the default. NULL for a directory. */

@@ -373,11 +373,34 @@ static void close_directory(struct bucket *bucket)
     mem_free(bucket->mem, directory_of(bucket), sizeof(struct directory));
 }
 
+static bool make_root(struct bucket *bucket, struct text *error)
+{
+    struct directory *directory = directory_of(bucket);
+    int number = make_folders(directory->root, 0, true);
+    return number == 0 || fail(directory, error, "create the archive", directory->root, number);
+}
+
+/* Checks the nearest folder that exists. */
+static int check_makeable(const char *root)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s%s", root[0] == '/' ? "" : "./", root);
+    if (access(path, F_OK) == 0)
+        return 0;
+    while (errno == ENOENT && strlen(path) > 2) {
+        path[strlen(path) - 1] = '\0';
+        strrchr(path, '/')[1] = '\0';
+        if (access(path, W_OK | X_OK) == 0)
+            return 0;
+    }
+    return errno == ENOENT && access(path[0] == '/' ? "/" : ".", W_OK | X_OK) == 0 ? 0 : errno;
+}
+
 struct bucket *bucket_open_directory(const struct bucket_config *config, struct mem *mem,
                                      struct text *error)
 {
-    static const struct bucket_backend backend = {close_directory, get,  create,
-                                                  remove_object,   list, .peek = peek};
+    static const struct bucket_backend backend = {
+        close_directory, get, create, remove_object, list, .peek = peek, .make = make_root};
     struct directory *directory = mem_zero(mem, sizeof *directory);
     directory->bucket = (struct bucket){&backend, .mem = mem};
     struct text root = text_of(directory->root, sizeof directory->root);
@@ -387,11 +410,11 @@ struct bucket *bucket_open_directory(const struct bucket_config *config, struct 
     directory->root_size = root.size;
     int number = root.truncated ? ENAMETOOLONG : 0;
     if (number == 0 && config->create)
-        number = make_folders(directory->root, 0, true);
+        number = check_makeable(directory->root);
     if (number != 0)
         fail(directory, error, config->create ? "create the archive" : "open the archive",
              root.data, number);
-    else if (check_root(directory, error))
+    else if (config->create || check_root(directory, error))
         return &directory->bucket;
     close_directory(&directory->bucket);
     return NULL;

@@ -176,7 +176,7 @@ struct bucket *bucket_open_s3(const struct bucket_config *config, struct mem *me
                               struct text *error)
 {
     static const struct bucket_backend backend = {close_s3, get,  create, remove_object,
-                                                  list,     peek, expect};
+                                                  list,     peek, expect, NULL};
     struct s3 *s3 = mem_zero(mem, sizeof *s3);
     s3->bucket = (struct bucket){&backend, .mem = mem, .server = s3->connection.settings.host};
     s3->connection.refused = &s3->bucket.refused;

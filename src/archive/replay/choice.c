@@ -187,6 +187,22 @@ static void explain_no_choice(struct replay_source source, const struct replay_t
         text_add(error, "; the archive trails by up to a minute, so wait, or use --as-of latest");
 }
 
+/* Under load, a history ends with a few slots whose revisions only a replay can tell. */
+static bool may_reach(struct archive *archive, const struct replay_target *target,
+                      uint32_t *ret_index)
+{
+    for (uint32_t i = archive_histories_count(archive);
+         target->kind == TARGET_REVISION && i-- > 0;) {
+        const struct archive_history *history = archive_history(archive, i);
+        *ret_index = i;
+        if (target->history == 0 || target->history == history->number)
+            return history->catalog.bases_count > 0 &&
+                   target->value > (uint64_t)history->end.revision &&
+                   history->end.covered_slot + 1 < history->end.next_slot;
+    }
+    return false;
+}
+
 /* The latest history is the one with the highest number, whatever the clocks have said. */
 const struct archive_history *choose_history(struct replay_source source,
                                              struct replay_target *target)
@@ -203,6 +219,8 @@ const struct archive_history *choose_history(struct replay_source source,
             count = target->kind == TARGET_LATEST ? 1 : count + 1;
         }
     }
+    if (count == 0 && may_reach(source.archive, target, &chosen))
+        count = 1;
     if (count != 1) {
         explain_no_choice(source, target, count > 1);
         return NULL;

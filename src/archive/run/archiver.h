@@ -40,7 +40,8 @@ struct verify_process {
 
 struct archiver_config {
     struct bucket *bucket;
-    const uint8_t *key; /* as for archive_open */
+    const uint8_t *key;  /* as for archive_open */
+    uint64_t archive_id; /* identifies a directory on this host; 0: the archive is in S3 */
     struct feed_config feed;
     struct verify_process *verify;
     uint64_t flush_ms;
@@ -69,6 +70,7 @@ struct backoff {
 struct coverage {
     uint64_t wall_ms;
     uint64_t slot;
+    int64_t revision; /* of that slot */
 };
 
 /* What follows the history's end, and goes into the next chunk. */
@@ -77,7 +79,7 @@ struct pending {
     struct archive_entry entries[ARCHIVE_CHUNK_ENTRIES];
     uint32_t count;
     size_t size;
-    int64_t revision;
+    int64_t revision;        /* the highest that is known to be archived or pending */
     struct coverage covered; /* its slot is archived or pending */
     struct coverage awaited; /* its slot has yet to arrive */
 };
@@ -155,6 +157,12 @@ struct archiver {
 
     bool reported_covered; /* it has reported a covered time as the writer */
     bool missing;          /* the last failed access found no archive */
+
+    struct {                 /* the other clusters in the archive */
+        uint64_t own;        /* the cluster that they differ from; 0: not known yet */
+        uint64_t written_ms; /* their last write, as of the last load */
+        uint64_t shared_ms;  /* until then, the archive counts as shared */
+    } others;
 
     struct { /* for the metrics, which must not read a history that is being loaded */
         uint64_t history;

@@ -117,12 +117,42 @@ static void plan_reload(struct archiver *a, uint64_t began_ms)
     a->reload_ms = archiver_now() + max_u64(RELOAD_IDLES * a->idle_ms, RELOAD_SHARE * took_ms);
 }
 
+static uint64_t others_written_ms(struct archiver *a)
+{
+    uint64_t written_ms = 0;
+    for (uint32_t i = 0; i < archive_histories_count(a->archive); i++) {
+        const struct archive_history *history = archive_history(a->archive, i);
+        if (history->cluster != a->others.own)
+            written_ms = max_u64(written_ms, max_u64(history->created_ms, history->end.written_ms));
+    }
+    return written_ms;
+}
+
+/* A restore leaves histories of another cluster too, but those no longer grow. */
+static void look_for_others(struct archiver *a)
+{
+    uint64_t written_ms = others_written_ms(a);
+    if (a->others.own != 0 && written_ms > a->others.written_ms)
+        a->others.shared_ms = a->reload_ms + (a->reload_ms - archiver_now());
+    a->others.written_ms = written_ms;
+}
+
+static void note_cluster(struct archiver *a, uint64_t cluster)
+{
+    if (cluster == a->others.own)
+        return;
+    a->others.own = cluster;
+    a->others.written_ms = others_written_ms(a);
+    a->others.shared_ms = 0;
+}
+
 static void take_newest_history(struct archiver *a, uint64_t began_ms)
 {
     uint32_t count = archive_histories_count(a->archive);
     a->history = count > 0 ? archive_history(a->archive, count - 1) : NULL;
     uint64_t number = count > 0 ? a->history->number : 0;
     plan_reload(a, began_ms);
+    look_for_others(a);
     if (number != a->number) {
         upload_end(a);
         verifier_end(a);
@@ -225,13 +255,15 @@ void attach_step(struct archiver *a)
         return;
     uint64_t sent_wall_ms = archiver_wall();
     const Synod__V1__PositionResponse *position =
-        feed_connect(&a->feed) ? feed_position(&a->feed) : NULL;
-    if (position != NULL)
+        feed_connect(&a->feed) ? feed_position(&a->feed, 0) : NULL;
+    if (position != NULL) {
         clock_note_member(a, (uint64_t)position->time_ms, sent_wall_ms);
+        note_cluster(a, position->header->cluster_id);
+    }
     enum judgement verdict = position != NULL ? judge(a, position, &reason) : NO_ANSWER;
     if (verdict == BREAKS && a->stop_wall_ms == 0) {
         /* A login in `judge` would have replaced the response. */
-        position = feed_position(&a->feed);
+        position = feed_position(&a->feed, 0);
         if (position != NULL)
             give_up_history(a, position, reason);
     }

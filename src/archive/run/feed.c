@@ -172,9 +172,10 @@ static bool has_header(struct feed *feed, const Etcdserverpb__ResponseHeader *he
     return header != NULL || feed_leave(feed, "malformed response");
 }
 
-const Synod__V1__PositionResponse *feed_position(struct feed *feed)
+const Synod__V1__PositionResponse *feed_position(struct feed *feed, uint64_t archive_id)
 {
     Synod__V1__PositionRequest request = SYNOD__V1__POSITION_REQUEST__INIT;
+    request.archive_id = archive_id;
     const Synod__V1__PositionResponse *response =
         call(feed, &feed->unary, &position, &request.base, 0);
     return response != NULL && has_header(feed, response->header) ? response : NULL;

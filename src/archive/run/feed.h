@@ -65,7 +65,8 @@ const char *feed_member(const struct feed *feed);
 /* Moves on to the next member. Returns false. */
 bool feed_leave(struct feed *feed, const char *why);
 
-const Synod__V1__PositionResponse *feed_position(struct feed *feed);
+/* `archive_id` may be 0. */
+const Synod__V1__PositionResponse *feed_position(struct feed *feed, uint64_t archive_id);
 const Synod__V1__FollowResponse *feed_follow(struct feed *feed, uint64_t slot, uint64_t keep_slot,
                                              uint32_t wait_ms);
 /* Begins the stream `base`, without waiting for a response. */

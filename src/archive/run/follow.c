@@ -29,9 +29,13 @@ static bool accept_header(struct archiver *a, const Etcdserverpb__ResponseHeader
 {
     if (header->cluster_id != a->history->cluster || generation != a->history->generation)
         return feed_leave(&a->feed, "the member now belongs to another cluster");
-    if (header->revision > a->pending.revision)
-        a->pending.revision = header->revision;
     return true;
+}
+
+static void note_revision(struct pending *pending, int64_t revision)
+{
+    if (revision > pending->revision)
+        pending->revision = revision;
 }
 
 static void settle_coverage(struct archiver *a)
@@ -39,6 +43,7 @@ static void settle_coverage(struct archiver *a)
     struct pending *pending = &a->pending;
     if (pending->awaited.wall_ms != 0 && pending->awaited.slot < archiver_next_slot(a)) {
         pending->covered = pending->awaited;
+        note_revision(pending, pending->covered.revision);
         pending->awaited = (struct coverage){0};
     }
 }
@@ -58,6 +63,8 @@ static bool fetch(struct archiver *a, uint32_t wait_ms)
         note_batch_time(a, entry, &a->batch_wall_ms);
     }
     settle_coverage(a);
+    if (got->applied_slot < archiver_next_slot(a))
+        note_revision(pending, got->header->revision);
     bool behind = got->n_entries > 0 && got->applied_slot >= archiver_next_slot(a);
     /* While the bucket is down, a request now and then makes the member keep its log. */
     a->follow_ms = archiver_now() + (pending_full(pending) ? MINUTE_MS : behind ? 0 : PAUSE_MS);
@@ -70,7 +77,7 @@ static bool read_position(struct archiver *a)
 {
     uint64_t before_ms = archiver_wall();
     uint64_t wall_ms = archiver_time(a);
-    const Synod__V1__PositionResponse *position = feed_position(&a->feed);
+    const Synod__V1__PositionResponse *position = feed_position(&a->feed, 0);
     if (position == NULL || !accept_header(a, position->header, position->generation))
         return detach(a);
     clock_note_member(a, (uint64_t)position->time_ms, before_ms);
@@ -82,7 +89,7 @@ static bool read_position(struct archiver *a)
     a->heard_ms = archiver_now();
     /* An archiver that lags would never reach a slot that is replaced at every flush. */
     if (a->pending.awaited.wall_ms == 0 || position->slot < archiver_next_slot(a))
-        a->pending.awaited = (struct coverage){wall_ms, position->slot};
+        a->pending.awaited = (struct coverage){wall_ms, position->slot, position->header->revision};
     settle_coverage(a);
     return feed_discover(&a->feed) || detach(a);
 }

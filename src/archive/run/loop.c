@@ -2,6 +2,58 @@
 #include "archive/run/archiver.h"
 
 #define IDLE_FLUSHES 6
+#define ASK_AGAIN_MS 1000
+
+/* During an upgrade, only some members may refuse. */
+static bool all_refuse(const struct archiver *a)
+{
+    return a->feed.refused &&
+           a->feed.connection.epoch >= grpc_connection_choices(&a->feed.connection);
+}
+
+/* False: the cluster has no record of an archive in this directory. */
+static bool may_be_gone(struct archiver *a)
+{
+    if (!archiver_may_try(a, ACTIVITY_MEMBER))
+        return true;
+    const Synod__V1__PositionResponse *position =
+        feed_connect(&a->feed) ? feed_position(&a->feed, a->config.archive_id) : NULL;
+    if (position == NULL)
+        return !archiver_failed(a, ACTIVITY_MEMBER, a->feed.why);
+    archiver_succeeded(a, ACTIVITY_MEMBER);
+    if (!position->archive_known)
+        return false;
+    a->missing = a->reported_covered = true;
+    a->shown.cluster = position->header->cluster_id;
+    a->backoffs[ACTIVITY_MEMBER].retry_ms = archiver_now() + ASK_AGAIN_MS;
+    (void)archiver_failed(
+        a, ACTIVITY_BUCKET,
+        "the archive that was written here is gone: check that its disk is "
+        "mounted; if it was deleted, run `synod archive retire` to begin a new one");
+    return true;
+}
+
+/* An empty directory may be the mount point of a missing volume, so the cluster is asked first. */
+static bool await_volume(struct archiver *a, struct text *error)
+{
+    if (a->config.archive_id == 0 || !archive_is_absent(a->config.bucket))
+        return true;
+    feed_open(&a->feed, &a->config.feed);
+    bool refused = false;
+    while (a->stop_wall_ms == 0 && !refused && archive_is_absent(a->config.bucket) &&
+           may_be_gone(a)) {
+        refused = !a->missing && all_refuse(a);
+        report_step(a);
+        uv_run(a->config.feed.loop, UV_RUN_ONCE);
+    }
+    feed_close(&a->feed);
+    if (refused)
+        return text_fail(error, "%s", a->feed.why);
+    a->feed = (struct feed){.cancelled = a->feed.cancelled};
+    a->missing = a->reported_covered = false;
+    a->backoffs[ACTIVITY_BUCKET].retry_ms = a->backoffs[ACTIVITY_MEMBER].retry_ms = 0;
+    return true;
+}
 
 /* Waits while the bucket is down. */
 static bool open_archive(struct archiver *a, struct text *error)
@@ -46,9 +98,7 @@ static bool follow(struct archiver *a, struct text *error)
     while (a->stop_wall_ms == 0) {
         attach_step(a);
         accepted |= a->attached || a->doubt_epoch != 0;
-        /* During an upgrade, only some members may refuse. */
-        if (!accepted && a->feed.refused &&
-            a->feed.connection.epoch >= grpc_connection_choices(&a->feed.connection))
+        if (!accepted && all_refuse(a))
             return text_fail(error, "%s", a->feed.why);
         bool behind = follow_step(a);
         upload_step(a);
@@ -67,7 +117,7 @@ static bool follow(struct archiver *a, struct text *error)
 bool archiver_run(struct archiver *a, struct text *error)
 {
     a->idle_ms = min_u64(IDLE_FLUSHES * a->config.flush_ms, MINUTE_MS);
-    bool good = open_archive(a, error);
+    bool good = await_volume(a, error) && open_archive(a, error);
     if (a->archive == NULL)
         return good;
     arena_init(&a->pending.arena, mem_system());

@@ -68,7 +68,7 @@ bool archiver_failed(struct archiver *a, enum activity activity, const char *why
         backoff->log_ms = now + (backoff->delay_ms == 0 ? LOG_SECOND_MS : LOG_AGAIN_MS);
     }
     if (activity == ACTIVITY_BUCKET)
-        a->missing = archive_is_missing(a->archive);
+        a->missing = a->archive != NULL ? archive_is_missing(a->archive) : a->missing;
     backoff->failures++;
     backoff->delay_ms =
         min_u64(max_u64(2 * backoff->delay_ms, verifies ? a->idle_ms : RETRY_MIN_MS),
@@ -150,6 +150,16 @@ static bool is_retention_stalled(struct archiver *a)
            (a->backoffs[ACTIVITY_BASE].delay_ms >= STALLED_DELAY_MS && upload_is_due(a));
 }
 
+static void add_certificate(struct archiver *a, Synod__V1__BackupReport *report)
+{
+    struct net_tls *tls = a->config.feed.client->grpc.tls;
+    if (net_tls_leaf_expires(tls) == 0)
+        return;
+    struct net_tls_state state = net_tls_inspect(tls);
+    report->certificate_expires_s = state.expires > 0 ? (uint64_t)state.expires : 0;
+    report->certificate_life_s = (uint64_t)state.life;
+}
+
 /* A standby leaves the reports to the archiver that writes. The time of an earlier history is not
  * reported, because that may be of another cluster. */
 void report_step(struct archiver *a)
@@ -171,6 +181,10 @@ void report_step(struct archiver *a)
         report.covered_ms = min_u64(a->shown.covered_ms, to_ms);
     report.sent_ms = a->origin_ms != 0 ? archiver_time(a) : 0;
     report.retention_stalled = a->attached && a->leads && is_retention_stalled(a);
+    report.archive_id = a->config.archive_id;
+    report.gone = a->missing && failing;
+    report.shared = archiver_now() < a->others.shared_ms;
+    add_certificate(a, &report);
     a->reported_covered |= a->leads && report.covered_ms != 0;
     feed_report(&a->feed, &report);
 }

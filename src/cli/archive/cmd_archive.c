@@ -49,7 +49,7 @@ static const struct options_spec list_spec = {
     .description =
         "Every time from FROM to TO can be restored. VERIFIED is the newest time up to which the\n"
         "archiver has replayed the history. A restored or wiped cluster begins a new history.\n"
-        "REVISION is an upper bound: the last few revisions up to it may not be archived.\n"
+        "REVISION is archived, and includes every write that was acknowledged by TO.\n"
         "A history with missing objects can have several rows. Only `verify` finds damaged ones.\n"
         "Exit codes: 0 success, 1 the archive cannot be read or a history is damaged, 2 usage "
         "error.\n",

@@ -7,7 +7,9 @@
 #include "front/http/page_server.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #define NS_PER_MS INT64_C(1000000)
 #define TEN_YEARS_NS (NS_PER_MS * 1000 * 86400 * 3650)
@@ -138,6 +140,34 @@ static enum exit_code serve_metrics(struct process *process, const struct option
     return error == 0 ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 
+/* Writes a directory's path, which is the same whether or not its volume is mounted. */
+static void absolute_path(const char *location, char ret_path[PATH_MAX])
+{
+    char cwd[PATH_MAX] = "";
+    struct text path = text_of(ret_path, PATH_MAX);
+    if (location[0] != '/' && getcwd(cwd, sizeof cwd) != NULL && strcmp(cwd, "/") != 0)
+        text_add(&path, cwd);
+    for (struct bytes rest = bytes_text(location); rest.size > 0;) {
+        struct bytes name = bytes_cut(&rest, '/');
+        if (name.size > 0 && !bytes_is(name, ".")) {
+            text_add(&path, "/");
+            text_bytes(&path, name);
+        }
+    }
+}
+
+/* Several hosts may each have an archive at one path. */
+static uint64_t archive_id(const struct opened_archive *opened)
+{
+    char path[PATH_MAX];
+    char host[256] = "";
+    if (bucket_server(opened->bucket) != NULL)
+        return 0;
+    absolute_path(opened->location, path);
+    (void)gethostname(host, sizeof host - 1);
+    return hash_bytes(hash_bytes(0, bytes_text(host)), bytes_text(path)) >> 16 | 1;
+}
+
 /* systemd keeps a comment in the value of an environment file. */
 static void announce(struct archiver *a, const struct opened_archive *opened)
 {
@@ -145,11 +175,13 @@ static void announce(struct archiver *a, const struct opened_archive *opened)
     struct text fields = text_of(line, sizeof line);
     const char *location = opened->location;
     const char *server = bucket_server(opened->bucket);
-    char *absolute = server == NULL ? realpath(location, NULL) : NULL;
+    char absolute[PATH_MAX];
+    if (server == NULL && realpath(location, absolute) == NULL)
+        absolute_path(location, absolute);
     bool doubtful = isspace((unsigned char)location[0]);
     for (const char *at = location; *at != '\0'; at++)
         doubtful |= isspace((unsigned char)*at) && strchr("#;", at[1]) != NULL;
-    log_field_text(&fields, "archive", absolute != NULL ? absolute : location);
+    log_field_text(&fields, "archive", server == NULL ? absolute : location);
     if (server != NULL)
         log_field_text(&fields, "server", server);
     log_write(&a->log, LOG_INFO, "archive", "archiving", line);
@@ -158,7 +190,6 @@ static void announce(struct archiver *a, const struct opened_archive *opened)
                   "the archive's name includes a comment or a stray space; if that is a mistake, "
                   "put the comment on a line of its own, and restart the archiver",
                   line);
-    free(absolute);
 }
 
 static enum exit_code archive(struct process *process, struct session *session)
@@ -167,6 +198,7 @@ static enum exit_code archive(struct process *process, struct session *session)
     struct text error = text_of(why, sizeof why);
     struct archiver *a = &process->archiver;
     a->config.bucket = process->opened.bucket;
+    a->config.archive_id = archive_id(&process->opened);
     a->config.key = process->opened.encrypted ? process->opened.key : NULL;
     a->config.verify = &process->verify.process;
     a->config.feed = (struct feed_config){&session->client.loop, session->synod};

@@ -123,7 +123,7 @@ struct front {
     struct rates *rates;               /* NULL until a rate limit is set (rates.h) */
     struct space_limits *space_limits; /* NULL until a space limit is set */
     struct limit_store *limit_store;   /* the limits that an operator has set; may be NULL */
-    struct applied_copy *applied;      /* the record of `synod apply`; may be NULL */
+    struct saved_text *applied;        /* the record of `synod apply`; may be NULL */
     _Atomic uint32_t hits;             /* see front_take_hits */
 
     struct replica_status status; /* cached for one loop iteration */

@@ -33,7 +33,8 @@ static Synod__V1__SlotDigests digests_of(const struct call *call, uint64_t slot)
 /* The handler checks for root, because ACCESS_ROOT would put every call into the audit log. */
 static void call_position(struct call *call, const void *message)
 {
-    (void)message;
+    const Synod__V1__PositionRequest *request = message;
+    const struct monitor *monitor = call->front->config.monitor;
     if (!call_passes(call, access_role(call, bytes_text("root"))) ||
         !call_passes(call, call_check_corrupt(call)))
         return;
@@ -44,6 +45,7 @@ static void call_position(struct call *call, const void *message)
     response.slot = machine_slot(front_machine(call->front));
     Synod__V1__SlotDigests digests = digests_of(call, response.slot);
     response.digests = &digests;
+    response.archive_known = monitor != NULL && monitor_knows_archive(monitor, request->archive_id);
     response.time_ms = now.tv_sec * 1000 + now.tv_usec / 1000;
     reply_now(call, &response.base);
 }
@@ -65,13 +67,19 @@ static void call_report(struct call *call, const void *message)
                       report->cluster_id == 0 || report->cluster_id == response.header->cluster_id,
                       "synod: this backup is of another cluster"))
         return;
-    const struct monitor_backup backup = {.kind = snapshot ? BACKUP_SNAPSHOT : BACKUP_ARCHIVE,
-                                          .covered_ms = report->covered_ms,
-                                          .sent_ms = report->sent_ms,
-                                          .overdue_ms = runs ? report->overdue_ms : 0,
-                                          .lost = runs && report->lost,
-                                          .retention_stalled = runs && report->retention_stalled,
-                                          .stopped = retired};
+    const struct monitor_backup backup = {
+        .kind = snapshot ? BACKUP_SNAPSHOT : BACKUP_ARCHIVE,
+        .covered_ms = report->covered_ms,
+        .sent_ms = report->sent_ms,
+        .overdue_ms = runs ? report->overdue_ms : 0,
+        .lost = runs && report->lost,
+        .retention_stalled = runs && report->retention_stalled,
+        .stopped = retired,
+        .archive_id = report->archive_id,
+        .fault = report->gone     ? ARCHIVE_GONE
+                 : report->shared ? ARCHIVE_SHARED
+                                  : ARCHIVE_FINE,
+        .tls = {.expires_s = report->certificate_expires_s, .life_s = report->certificate_life_s}};
     if (call->front->config.monitor != NULL)
         monitor_report_backup(call->front->config.monitor, &backup);
     reply_now(call, &response.base);

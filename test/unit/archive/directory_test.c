@@ -25,6 +25,8 @@ static int enter(void **state)
     error = text_of(message, sizeof message);
     bucket = bucket_open(&(struct bucket_config){"new/root", .create = true}, &error);
     assert_non_null(bucket);
+    assert_int_equal(access("new", F_OK), -1);
+    assert_true(bucket_make(bucket, &error));
     return 0;
 }
 

@@ -133,7 +133,7 @@ static void an_expected_archiver_is_missed_without_any_report(void **state)
     assert_string_equal(warning(), "archive overdue");
     assert_string_equal(health.headline,
                         "Degraded: the archiver has not reported, one more failure is safe");
-    view.serving_ms = 299999;
+    view.serving_ms = 79999;
     assert_string_equal(notice(), "");
     view.serving_ms++;
     assert_string_equal(warning(), "archive overdue");
