@@ -147,9 +147,9 @@ bool archive_is_present(struct archive *archive, struct text *error)
     if (result != BUCKET_MISSING)
         return result == BUCKET_OK || bucket_failed(archive);
     archive->may_retry = archive->missing = true;
-    return text_fail(
-        error, "the archive has disappeared: check that its disk is mounted; if it was "
-               "deleted, run `synod archive retire` and restart the archiver to begin a new one");
+    return text_fail(error,
+                     "the archive has disappeared: check that its disk is mounted; if it was "
+                     "deleted, stop the archiver, run `synod archive retire`, and start it again");
 }
 
 static bool was_read(struct archive *archive, const char *name, enum bucket_result result,

@@ -312,9 +312,14 @@ static void adopt_backups(struct monitor *m, const struct view_member *member)
         own->retention_stalled = own->archive_id = own->archive_fault = 0;
         own->archiver_tls = (struct report_tls){0};
     }
+    if (peer->archive_retired > own->archive_retired) {
+        own->archive_retired = peer->archive_retired;
+        own->archive_id = 0;
+    }
     if (peer->archive_sequence == own->archive_sequence) { /* an earlier release drops these */
         own->retention_stalled |= peer->retention_stalled;
-        own->archive_id = max_u64(own->archive_id, peer->archive_id);
+        if (peer->archive_retired == own->archive_retired)
+            own->archive_id = max_u64(own->archive_id, peer->archive_id);
         own->archive_fault = max_u64(own->archive_fault, peer->archive_fault);
         if (peer->archiver_tls.expires_s != 0)
             own->archiver_tls = peer->archiver_tls;
@@ -633,6 +638,7 @@ void monitor_report_backup(struct monitor *m, const struct monitor_backup *backu
         own->archive_id = backup->archive_id;
     if (backup->stopped) {
         own->archive_state = ARCHIVE_STOPPED;
+        own->archive_retired = own->archive_sequence;
         archives_update(m);
     }
     if (backup->stopped && own->archive_due_ms == 0)

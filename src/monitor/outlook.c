@@ -444,8 +444,10 @@ static void find_archive_fault(const struct report *own, struct cluster_health *
         health_warn(health, "archive behind", 0,
                     "the archive is gone: the archiver finds none where it has written one, so new "
                     "writes have no backup\n"
-                    "Check that its volume is mounted; the archiver then continues. If the archive "
-                    "is lost for good, run `synod archive retire`, and restart the archiver.");
+                    "Mount the volume that the archiver's log names; the archiver then continues. "
+                    "If the archive "
+                    "is lost for good, stop the archiver, mount a new volume, run `synod archive "
+                    "retire`, and start it again.");
     else if (own->archive_fault == ARCHIVE_SHARED)
         health_warn(health, "archive retention", 0,
                     "the archive is shared with another cluster: it can grow without limit, and an "

@@ -83,6 +83,7 @@ static const struct {
     {FIGURE(snapshot_age_ms)},
     {FIGURE(set_aside)},
     {FIGURE(archive_id)},
+    {FIGURE(archive_retired)},
     {FIGURE(archive_fault)},
     {"archiver_certificate_expires_s", offsetof(struct report, archiver_tls.expires_s)},
     {"archiver_certificate_life_s", offsetof(struct report, archiver_tls.life_s)},

@@ -127,6 +127,7 @@ struct report {
     uint64_t archive_age_ms;   /* this and the next: since the covered time */
     uint64_t snapshot_age_ms;
     uint64_t archive_id;            /* the last one that had a covered time; 0: none */
+    uint64_t archive_retired;       /* the sequence number of the last retirement; 0: none */
     uint64_t archive_fault;         /* enum archive_fault */
     struct report_tls archiver_tls; /* only its expiry and life */
     char version[32];

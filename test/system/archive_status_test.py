@@ -5,6 +5,7 @@ import os
 import shutil
 import subprocess
 import threading
+import time
 
 import archives
 import cluster
@@ -55,7 +56,9 @@ def missing_volume(run, check):
     archiver.stop()
     archiver = archive.follow(made.endpoints)
     archiver.wait_logged("synod archive retire")
+    archiver.stop()
     subprocess.run([run.binary, "archive", "retire", "--endpoints", made.endpoints[1]], check=True, capture_output=True)
+    archiver = archive.follow(made.endpoints)
     await_running(made)
     check("after `archive retire`, a new archive begins", archive.wait_covered())
     archiver.stop()
@@ -75,6 +78,27 @@ def shared_archive(run, check):
     check("`synod status` fails for a shared archive", done.returncode == 1 and "shared with another" in done.stdout, done)
     second.stop()
     await_warning(one.members, "the archive is shared", present=False)
+
+
+def restored_with_another_token(run, check):
+    """The archiver's last chunk goes to the former cluster's history."""
+    made = run.cluster(1, name="former").start()
+    member, archive = made.members[0], archives.Archive(run, "former-archive")
+    backup = os.path.join(run.folder, "former.db")
+    subprocess.run([run.binary, "snapshot", "save", backup, "--endpoints", member.endpoint], check=True, capture_output=True)
+    archive.follow(made.endpoints, "--flush-interval=3s")
+    archive.wait_covered()
+    member.api.Put(api.PutRequest(key=b"k", value=b"pending"), timeout=30)
+    time.sleep(0.3)
+    member.kill()
+    shutil.rmtree(member.data)
+    made.token += "-again"
+    subprocess.run([run.binary, "snapshot", "restore", backup, "--data-dir", member.data, "--name", member.name,
+                    f"--initial-cluster={member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url,
+                    "--initial-cluster-token", made.token], check=True, capture_output=True)
+    made.start()
+    await_running(made)
+    check("a restored cluster does not share the archive with its former self", "is shared" not in json.dumps(status(member)))
 
 
 def certificate(run, check):
@@ -121,7 +145,7 @@ def listed_revision(run, check):
 
 def test(run):
     check = cluster.Checks()
-    parts = (missing_volume, shared_archive, certificate, listed_revision)
+    parts = (missing_volume, shared_archive, restored_with_another_token, certificate, listed_revision)
     cluster.side_by_side([lambda part=part: part(run, check) for part in parts], 300)
     check.finish()
 

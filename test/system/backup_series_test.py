@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """Two clusters that share a directory for `synod backup` never replace or prune each other's files."""
+import fcntl
 import os
 import re
+import shutil
 import subprocess
 import time
 
@@ -12,7 +14,8 @@ import resp
 
 def test(run):
     check = cluster.Checks()
-    keys, streams = (run.cluster(1, name=name).start().members[0] for name in ("keys", "streams"))
+    first, second = (run.cluster(1, name=name).start() for name in ("keys", "streams"))
+    keys, streams = first.members[0], second.members[0]
     keys.api.Put(api.PutRequest(key=b"k", value=b"only-in-keys"), timeout=30)
     resp.Client(streams.client_port)("XADD jobs * f only-in-streams")
     directory = os.path.join(run.folder, "backups")
@@ -46,6 +49,18 @@ def test(run):
     for _ in range(2):
         in_one_second(keys)
     check.equal("one cluster's backups prune only its own", (files_with(b"only-in-streams"), len(os.listdir(directory))), (theirs, 4))
+    guard = os.open(directory, os.O_RDONLY)
+    fcntl.flock(guard, fcntl.LOCK_EX)
+    check.equal("a backup ends under `flock DIR`", begin(keys).wait(30), 0)
+
+    full = files_with(b"only-in-keys")[-1]
+    os.close(guard)
+    keys.kill()
+    shutil.rmtree(keys.data)
+    keys.start()
+    first.wait_ready()
+    outputs = [in_one_second(keys)[0] for _ in range(2)]
+    check("a wiped member keeps its full backup", full in os.listdir(directory) and f"{full} is ahead" in outputs[0], outputs)
     check.finish()
 
 

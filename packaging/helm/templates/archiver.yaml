@@ -12,6 +12,8 @@ spec:
     metadata: {{- include "synod.podMetadata" (list . "archiver") | nindent 6 }}
     spec:
       {{- include "synod.pod" (list . "archiver") | trim | nindent 6 }}
+      # The members recognize an archive in a directory by host name and path.
+      hostname: archiver
       {{- with .Values.archive.sidecars }}
       initContainers: {{- include "synod.sidecars" . | trim | nindent 8 }}
       {{- end }}

@@ -141,8 +141,10 @@ static void note_cluster(struct archiver *a, uint64_t cluster)
 {
     if (cluster == a->others.own)
         return;
+    /* What is pending still goes to the former cluster's history, before the next load. */
+    bool first = a->others.own == 0;
     a->others.own = cluster;
-    a->others.written_ms = others_written_ms(a);
+    a->others.written_ms = first ? others_written_ms(a) : UINT64_MAX;
     a->others.shared_ms = 0;
 }
 

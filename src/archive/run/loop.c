@@ -26,10 +26,10 @@ static bool may_be_gone(struct archiver *a)
     a->missing = a->reported_covered = true;
     a->shown.cluster = position->header->cluster_id;
     a->backoffs[ACTIVITY_MEMBER].retry_ms = archiver_now() + ASK_AGAIN_MS;
-    (void)archiver_failed(
-        a, ACTIVITY_BUCKET,
-        "the archive that was written here is gone: check that its disk is "
-        "mounted; if it was deleted, run `synod archive retire` to begin a new one");
+    (void)archiver_failed(a, ACTIVITY_BUCKET,
+                          "the archive that was written here is gone: check that its disk is "
+                          "mounted; if it was deleted, stop the archiver, run `synod archive "
+                          "retire`, and start it again");
     return true;
 }
 
@@ -64,6 +64,10 @@ static bool open_archive(struct archiver *a, struct text *error)
             continue;
         }
         text_cut(error, 0);
+        if (!await_volume(a, error))
+            return false;
+        if (a->stop_wall_ms != 0)
+            break;
         a->archive = archive_open(a->config.bucket, a->config.key, true, error);
         if (a->archive != NULL)
             archiver_succeeded(a, ACTIVITY_BUCKET);
@@ -117,7 +121,7 @@ static bool follow(struct archiver *a, struct text *error)
 bool archiver_run(struct archiver *a, struct text *error)
 {
     a->idle_ms = min_u64(IDLE_FLUSHES * a->config.flush_ms, MINUTE_MS);
-    bool good = await_volume(a, error) && open_archive(a, error);
+    bool good = open_archive(a, error);
     if (a->archive == NULL)
         return good;
     arena_init(&a->pending.arena, mem_system());

@@ -192,8 +192,10 @@ static const struct options_spec retire_spec = {
     .summary = "tell the cluster that its archiver was stopped on purpose",
     .description =
         "Ends the warning of synod status about a stopped archiver. It changes no archive. Stop\n"
-        "the archiver first, because its next report undoes this. With authentication it needs\n"
-        "the root role.\n" SESSION_EXIT_HELP,
+        "the archiver first, because its next report undoes this.\n"
+        "The members also forget which directories had an archive. So every archiver that is\n"
+        "waiting for a missing volume begins a new archive, even under the mount point.\n"
+        "With authentication it needs the root role.\n" SESSION_EXIT_HELP,
     .examples = "  synod archive retire --endpoints 10.0.0.1:2379\n",
     .tables = {session_flags},
 };

@@ -63,6 +63,7 @@ enum exit_code report_problem(const struct options *options, const char *name, c
 
 /* The members that a backup lists. */
 struct origin {
+    bool unreadable;
     uint64_t ids[2 * MEMBERS_MAX];
     uint32_t count; /* 0: unknown */
 };

@@ -6,6 +6,7 @@
 
 #include <sys/file.h>
 
+#define LOCK_WAIT_MS 2000
 #define STEM_FORMAT "synod-%Y%m%dT%H%M%SZ"
 #define UNCONFIRMED "unconfirmed" /* must not pass for the newest backup */
 
@@ -26,7 +27,7 @@ static const struct options_spec spec = {
         "fails,\n"
         "the command reports it, keeps the older files, and tries again after the next interval.\n"
         "If no endpoint has a quorum, it writes DIR/" UNCONFIRMED ".db, and deletes nothing.\n"
-        "It never replaces or deletes the backups of another cluster.\n"
+        "It keeps the backups of another cluster, which it recognizes by its peer URLs or token.\n"
         "The files have the format of synod snapshot save. Restore them with synod snapshot "
         "restore\n"
         "or with etcd's tools.\n" SESSION_EXIT_HELP,
@@ -77,12 +78,14 @@ struct made {
 };
 
 /* The backup of another cluster may be choosing its name too. A file system without locks is no
- * reason to fail. */
+ * reason to fail, and neither is a lasting lock, as in `flock DIR synod backup DIR`. */
 static const char *publish(struct save_output *output, const char *directory, struct made *made)
 {
     int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (lock >= 0)
-        (void)flock(lock, LOCK_EX);
+    for (unsigned waited_ms = 0;
+         waited_ms < LOCK_WAIT_MS && flock(lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+         waited_ms += 10)
+        uv_sleep(10);
     made->origin = origin_of(output->partial);
     series_name(directory, made->saved.current ? made->stem : UNCONFIRMED, &made->origin,
                 made->name);

@@ -22,7 +22,7 @@ struct origin origin_of(const char *path)
     struct bytes key;
     struct bytes value;
     if (!file_map(path, &bytes))
-        return origin;
+        return (struct origin){.unreadable = errno != ENOENT};
     bool found = bolt_open(bytes, &file) == STATUS_OK && bolt_bucket(&file, "members", &members);
     while (found && origin.count < COUNT_OF(origin.ids) && bolt_next(&members, &key, &value)) {
         struct reader digits = reader_of(key);
@@ -35,15 +35,13 @@ struct origin origin_of(const char *path)
 /* A file without a list of members is damaged, or from the first release. */
 static bool is_own(const char *path, const struct origin *own)
 {
-    if (access(path, R_OK) != 0 && errno == EACCES)
-        return false;
     const struct origin other = origin_of(path);
     bool shared = other.count == 0 || own->count == 0;
     for (uint32_t i = 0; i < other.count; i++) {
         for (uint32_t k = 0; k < own->count; k++)
             shared |= other.ids[i] == own->ids[k];
     }
-    return shared;
+    return shared && !other.unreadable;
 }
 
 void series_name(const char *directory, const char *stem, const struct origin *origin,
@@ -82,12 +80,13 @@ static int list_own(const char *directory, const struct origin *origin,
             free(entry);
     }
     if (count < all)
-        print_safely(stderr,
-                     "warning: %s has %" PRIu64
-                     " backup%s with other members or another owner; --keep ignores such files. "
-                     "Give each cluster its own directory, and delete those of a former cluster "
-                     "when you no longer need them\n",
-                     directory, COUNTED((uint64_t)(all - count)));
+        print_safely(
+            stderr,
+            "warning: %s has %" PRIu64
+            " backup%s with other members or without read access; --keep ignores such files. "
+            "If this cluster has lost its data, they may be the only copy. Otherwise give "
+            "each cluster its own directory, and delete those of a former cluster\n",
+            directory, COUNTED((uint64_t)(all - count)));
     return count;
 }
 

@@ -184,9 +184,9 @@ bool restore_try(const struct database *database, struct text *error, struct res
     return restore_measure(database, NULL, error, ret_found, NULL);
 }
 
-/* Patroni rejects a member whose term is below one that it has seen with the same cluster ID. The
- * bump grows with each restore, and exceeds the number of elections since the backup. Never 0,
- * because in Raft each slot has a term. */
+/* Patroni rejects a member whose term is below one that it has seen with the same cluster ID. A
+ * bump that keeps the revision increasing is larger for each further restore of a backup, and
+ * exceeds the number of elections since. Never 0, because in Raft each slot has a term. */
 static uint64_t first_term(const struct database *database, const struct database_change *change)
 {
     return change->bump > 0 ? min_u64(database_term(database), TERM_MAX) + (uint64_t)change->bump

@@ -72,7 +72,8 @@ static const char *restore_text(const struct replica *r, member_set *ret_members
     return "the restored cluster cannot bootstrap, because these members were not restored, were "
            "restored differently, or have lost their data: if it has not served clients yet, stop "
            "them, move their data directories aside, and restore them from the same snapshot with "
-           "the same flags, or repeat the import. Otherwise see doc/operations/disks.md";
+           "the same flags and release, or repeat the import. Otherwise see "
+           "doc/operations/disks.md";
 }
 
 static bool is_empty(const struct replica *r)
