@@ -21,6 +21,8 @@
 #define PROBE_MS 5000
 #define DIAL_TIMEOUT_MS 2000
 #define DIAL_DOUBLINGS_MAX 4
+#define STEPS_MAX 4      /* of a handshake, that restart its timeout */
+#define STEP_MS_MAX 1000 /* a slower step justifies no more patience */
 #define BACKOFF_MIN_MS 50
 #define BACKOFF_MAX_MS 1000
 
@@ -104,7 +106,8 @@ bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
     if (connection->state == GRPC_CONNECTING && connection->has_settings) {
         connection->state = GRPC_READY;
         connection->reached = true;
-        connection->failures = connection->refusals = 0;
+        connection->failures = connection->refusals = connection->patience_ms = 0;
+        connection_drop_late_dials(connection);
         wake_in(connection, probe_after_ms(connection));
         if (connection->on_state != NULL)
             connection->on_state(connection);
@@ -112,13 +115,52 @@ bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
     return connection->session != NULL;
 }
 
-void connection_dialled(struct grpc_connection *connection)
+static uint64_t step_timeout_ms(const struct grpc_connection *connection)
 {
     uint64_t rounds = connection->failures / grpc_connection_choices(connection);
     uint64_t timeout_ms =
         has_no_alternative(connection) ? connection->sole_timeout_ms : connection->dial_timeout_ms;
-    connection->dialled_ms = connection->client->now_ms;
-    wake_in(connection, timeout_ms << min_u64(rounds, DIAL_DOUBLINGS_MAX));
+    return max_u64(timeout_ms << min_u64(rounds, DIAL_DOUBLINGS_MAX), connection->patience_ms);
+}
+
+void connection_dialled(struct grpc_connection *connection)
+{
+    connection->dialled_ms = connection->step_ms = connection->client->now_ms;
+    connection->steps = 0;
+    wake_in(connection, step_timeout_ms(connection));
+}
+
+static void note_step(struct grpc_connection *connection, uint64_t took_ms)
+{
+    connection->patience_ms = max_u64(connection->patience_ms, 2 * min_u64(took_ms, STEP_MS_MAX));
+}
+
+void connection_advanced(struct grpc_connection *connection)
+{
+    if (connection->state != GRPC_CONNECTING || has_no_alternative(connection) ||
+        connection->steps == STEPS_MAX)
+        return;
+    note_step(connection, connection->client->now_ms - connection->step_ms);
+    connection->step_ms = connection->client->now_ms;
+    connection->steps++;
+    wake_in(connection, step_timeout_ms(connection));
+}
+
+/* If an earlier endpoint has answered late, this one may be as distant. */
+static void on_dial_timeout(struct grpc_connection *connection)
+{
+    note_step(connection, connection_late_step_ms(connection));
+    uint64_t waited_ms = connection->client->now_ms - connection->step_ms;
+    if (waited_ms < connection->patience_ms) {
+        wake_in(connection, connection->patience_ms - waited_ms);
+        return;
+    }
+    const char *why = !connection->accepted ? "connection timed out"
+                      : connection->ssl == NULL
+                          ? "the server is not responding"
+                          : "the server is not responding after a TLS handshake was sent";
+    connection_keep_late_dial(connection);
+    grpc_connection_fail(connection, why);
 }
 
 static void connection_dial(struct grpc_connection *connection)
@@ -227,11 +269,7 @@ static void on_timer(struct grpc_timer *timer)
         if (connection->looking_up)
             connection_lookup_expired(connection);
         else
-            grpc_connection_fail(
-                connection, !connection->accepted ? "connection timed out"
-                            : connection->ssl == NULL
-                                ? "the server is not responding"
-                                : "the server is not responding after a TLS handshake was sent");
+            on_dial_timeout(connection);
         connection->refusals = 0;
     } else if (connection->probed) {
         grpc_connection_fail(connection, "the server is not responding");
@@ -254,6 +292,7 @@ void grpc_connection_open(struct grpc_connection *connection, struct grpc_client
     connection->socket = -1;
     connection->tried.count = connection->further[0] = 0;
     connection->untried = false;
+    connection->patience_ms = connection->late_count = 0;
     if (connection->dial_timeout_ms == 0)
         connection->dial_timeout_ms = DIAL_TIMEOUT_MS;
     if (connection->probe_ms == 0 || connection->probe_ms > PROBE_MS)
@@ -353,6 +392,7 @@ void grpc_connection_close(struct grpc_connection *connection)
     while (!list_empty(&connection->calls))
         call_detach(container_of(connection->calls.next, struct grpc_call, link));
     connection->state = GRPC_CLOSED;
+    connection_drop_late_dials(connection);
     session_close(connection);
     list_remove(&connection->link);
 }

@@ -158,6 +158,15 @@ enum grpc_connection_state {
     GRPC_CLOSED,  /* by grpc_connection_close */
 };
 
+#define GRPC_LATE_DIALS_MAX 4U
+
+/* The socket of a handshake that has timed out. If it advances after all, the server is distant. */
+struct grpc_late_dial {
+    int socket;
+    bool accepted;
+    uint64_t step_ms;
+};
+
 struct grpc_connection {
     /* Set before grpc_connection_open; all borrowed. */
     const struct grpc_endpoint *endpoints;
@@ -166,8 +175,8 @@ struct grpc_connection {
     void *owner;
     /* Called on every change to READY, and on every failure; may be NULL. */
     void (*on_state)(struct grpc_connection *connection);
-    /* Time limit for a name lookup, and again for the server's first frame. It doubles with each
-     * round. 0: 2 seconds. */
+    /* Time limit for a name lookup, and again for each step of the handshake. It doubles with each
+     * round, and grows if the servers prove to be distant. 0: 2 seconds. */
     uint64_t dial_timeout_ms;
     /* After this much silence, with calls open, the server is probed; it has twice as long to
      * answer. 0, and at most: 5 seconds. */
@@ -213,6 +222,11 @@ struct grpc_connection {
     uint32_t further[2]; /* addresses beyond one per endpoint: in this round, and the last */
     struct grpc_timer timer;
     uint64_t dialled_ms;
+    uint64_t step_ms;     /* when the current step of the handshake began */
+    uint32_t steps;       /* that are complete */
+    uint64_t patience_ms; /* the time that the slowest step so far justifies for each further one */
+    struct grpc_late_dial late[GRPC_LATE_DIALS_MAX];
+    uint32_t late_count;
     uint64_t read_ms; /* when bytes last came */
     bool probed;      /* since then */
     uint8_t *out;

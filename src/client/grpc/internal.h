@@ -19,6 +19,11 @@
 /* --- socket.c: when one of these fails, the connection does ---------------------------------- */
 void connection_socket_open(struct grpc_connection *connection);
 void connection_socket_close(struct grpc_connection *connection);
+/* Keeps the socket of a handshake that has timed out. The connection must fail next. */
+void connection_keep_late_dial(struct grpc_connection *connection);
+/* How long ago the step began that one of those has completed since; 0: none has. */
+uint64_t connection_late_step_ms(const struct grpc_connection *connection);
+void connection_drop_late_dials(struct grpc_connection *connection);
 /* Makes epoll report the socket to this connection, which has taken it over. */
 void connection_socket_claim(struct grpc_connection *connection);
 /* Fails a connection that is `looking_up`, and keeps the lookup for the next attempt. */
@@ -31,6 +36,8 @@ void connection_flush(struct grpc_connection *connection);
 /* --- connection.c ---------------------------------------------------------------------------- */
 /* Starts the timeout for a lookup, or for the server's first frame. */
 void connection_dialled(struct grpc_connection *connection);
+/* The server has accepted the connection, or has sent bytes. */
+void connection_advanced(struct grpc_connection *connection);
 /* Passes received bytes to the session; false: the connection has failed. */
 bool connection_feed(struct grpc_connection *connection, struct bytes bytes);
 /* Puts the session's next frames into `out`, which is empty; false: there are none. */

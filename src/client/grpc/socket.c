@@ -189,6 +189,37 @@ void connection_socket_close(struct grpc_connection *connection)
     connection->accepted = connection->looking_up = connection->testing_tls = false;
 }
 
+void connection_keep_late_dial(struct grpc_connection *connection)
+{
+    if (connection->socket < 0 || grpc_connection_choices(connection) == 1)
+        return;
+    if (connection->late_count == GRPC_LATE_DIALS_MAX)
+        connection_drop_late_dials(connection);
+    (void)epoll_ctl(connection->client->epoll, EPOLL_CTL_DEL, connection->socket, NULL);
+    connection->late[connection->late_count++] =
+        (struct grpc_late_dial){connection->socket, connection->accepted, connection->step_ms};
+    connection->socket = -1;
+}
+
+uint64_t connection_late_step_ms(const struct grpc_connection *connection)
+{
+    for (uint32_t i = connection->late_count; i-- > 0;) {
+        const struct grpc_late_dial *late = &connection->late[i];
+        union grpc_address peer;
+        socklen_t size = sizeof peer;
+        if (late->accepted ? recv(late->socket, &(char){0}, 1, MSG_PEEK) > 0
+                           : getpeername(late->socket, &peer.any, &size) == 0)
+            return connection->client->now_ms - late->step_ms;
+    }
+    return 0;
+}
+
+void connection_drop_late_dials(struct grpc_connection *connection)
+{
+    while (connection->late_count > 0)
+        close(connection->late[--connection->late_count].socket);
+}
+
 /* Sends these bytes from `out_done` on; true: all have gone. A socket that has failed is left to
  * the next read, since the server may have said why. */
 static bool send_rest(struct grpc_connection *connection, const uint8_t *data, size_t size)
@@ -308,6 +339,8 @@ void connection_socket_events(struct grpc_connection *connection, uint32_t event
         await(connection, EPOLL_CTL_MOD, false);
     if (connection->socket < 0) /* it has failed since epoll_wait */
         return;
+    if (!connection->accepted || (events & EPOLLIN) != 0)
+        connection_advanced(connection);
     connection->accepted = true;
     connection_touch(connection);
     if (events == EPOLLOUT)
