@@ -11,6 +11,7 @@
 #define LATE_MS 200    /* after this long without an answer, the other members are probed too */
 #define STANDBY_MS 200 /* one of them must then answer for this long */
 #define HEALTHY_MS 2000
+#define USUAL_MS_MAX 1500 /* the most of a probe's time that distance explains */
 
 /* A Range of the key "\0" that returns no data. */
 static const uint8_t range_request[] = {0x0a, 0x01, 0x00, 0x48, 0x01};
@@ -162,6 +163,8 @@ static void on_probe_end(struct grpc_call *probe, const struct grpc_status *stat
         backend->kind = SERVER_OLDER_SYNOD;
         probe_send(backend);
     } else if (probe_succeeded(backend, status->code)) {
+        uint64_t took_ms = min_u64(now_of(backend) - backend->probed_ms, USUAL_MS_MAX);
+        backend->usual_ms = usual_time(backend->usual_ms, took_ms);
         backend_answered(backend);
     } else {
         backend->standby_ms = 0;
@@ -175,7 +178,7 @@ static void on_lane_state(struct grpc_connection *lane)
     if (lane != &backend->lanes[LANE_PROBES])
         return;
     backend->kind = SERVER_UNKNOWN; /* another program may have the address now */
-    backend->standby_ms = backend->cluster = 0;
+    backend->standby_ms = backend->cluster = backend->distance_ms = 0;
     if (lane->state != GRPC_READY) {
         if (!backend->reported_down && backend->upstream->proxy->stop_ms == 0)
             backend_log(backend, LOG_WARN, "no connection to a member; retrying", lane->error);
@@ -246,7 +249,7 @@ bool upstream_streams_full(const struct upstream *upstream)
 
 /* --- The member in use ------------------------------------------------------------------------ */
 
-static bool backend_usable(const struct backend *backend)
+bool backend_usable(const struct backend *backend)
 {
     bool belongs =
         !backend_foreign(backend) && (backend->cluster != 0 || !backend->upstream->named);
@@ -261,7 +264,14 @@ static bool backend_lost(const struct backend *backend)
 
 static bool backend_late(const struct backend *backend)
 {
-    return backend->unanswered_ms != 0 && now_of(backend) - backend->unanswered_ms >= LATE_MS;
+    uint64_t late_ms = LATE_MS + (backend_lost(backend) ? 0 : backend->usual_ms);
+    return backend->unanswered_ms != 0 && now_of(backend) - backend->unanswered_ms >= late_ms;
+}
+
+bool backend_healthy(const struct backend *backend)
+{
+    return backend_usable(backend) && backend->answered_ms != 0 &&
+           now_of(backend) - backend->answered_ms < HEALTHY_MS + backend->usual_ms;
 }
 
 bool backend_failing(const struct backend *backend)
@@ -304,18 +314,40 @@ static bool can_take_over(const struct backend *backend, bool lost, bool anybody
     return lost || backend->answered_ms >= backend->standby_ms + STANDBY_MS;
 }
 
+/* Calls in progress stay with their member. It is probed until they have ended, and they fail if it
+ * stops answering while the member in use does. */
+static void move_nearer(struct upstream *upstream)
+{
+    struct backend *nearer = nearest_find(upstream);
+    if (nearer != NULL) {
+        backend_log(nearer, LOG_INFO, "switching to a nearer member", NULL);
+        upstream->active = nearer;
+        upstream->proxy->changed = true;
+    }
+    for (size_t i = 0; i < upstream->backends_count; i++) {
+        struct backend *backend = upstream->backends[i];
+        if (backend != upstream->active && backend->unanswered_ms != 0 && !backend_idle(backend) &&
+            now_of(backend) > max_u64(backend->unanswered_ms, upstream->suspect_ms) + HEALTHY_MS +
+                                  backend->usual_ms)
+            backend_disconnect(backend, LANE_CALLS, "the member does not answer");
+    }
+}
+
 void upstream_maintain(struct upstream *upstream)
 {
     names_maintain(upstream);
+    move_nearer(upstream);
     struct backend *active = upstream->active;
     uint64_t now = proxy_now(upstream->proxy);
     bool lost = backend_lost(active);
     if (active->unanswered_ms == 0 && !backend_usable(active))
         active->unanswered_ms = now;
     bool suspect = lost || backend_late(active);
+    upstream->suspect_ms = suspect ? now : upstream->suspect_ms;
     for (size_t i = 0; i < upstream->backends_count; i++) {
         struct backend *backend = upstream->backends[i];
-        bool wanted = backend == active || suspect || backend->kind == SERVER_UNKNOWN;
+        bool wanted = backend == active || suspect || backend->kind == SERVER_UNKNOWN ||
+                      backend->nearer_ms != 0 || !backend_idle(backend);
         if (wanted && now >= backend->probed_ms + PROBE_EVERY_MS)
             probe_send(backend);
         if (!suspect)
@@ -350,9 +382,7 @@ bool upstream_tried(const struct upstream *upstream)
 
 bool upstream_healthy(const struct upstream *upstream)
 {
-    const struct backend *active = upstream->active;
-    return backend_usable(active) && active->answered_ms != 0 &&
-           now_of(active) - active->answered_ms < HEALTHY_MS;
+    return backend_healthy(upstream->active);
 }
 
 const char *upstream_problem(const struct upstream *upstream)
@@ -459,12 +489,14 @@ struct backend *backend_insert(struct upstream *upstream, struct listed_endpoint
     backend->probe.owner = backend;
     backend->probe.on_message = on_probe_message;
     backend->probe.on_end = on_probe_end;
+    nearest_init(backend);
     return backend;
 }
 
 static void backend_close(struct backend *backend)
 {
     grpc_call_release(&backend->probe);
+    grpc_call_release(&backend->ping);
     for (size_t i = 0; i < backend->lanes_count; i++) {
         backend->lanes[i].on_state = NULL;
         grpc_connection_fail(&backend->lanes[i], "the proxy has left this cluster");

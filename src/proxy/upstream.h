@@ -57,6 +57,12 @@ struct backend {
     uint64_t answered_ms;   /* when one last succeeded; 0: never */
     uint64_t unanswered_ms; /* when the oldest unanswered probe was sent; 0: none */
     uint64_t standby_ms;    /* since when it has answered while the member in use has not; or 0 */
+    uint64_t usual_ms;      /* the usual time of a probe */
+
+    struct grpc_call ping; /* see nearest.c */
+    uint64_t pinged_ms;
+    uint64_t distance_ms; /* the usual time of a ping, plus 1; 0: unknown */
+    uint64_t nearer_ms;   /* since when it has been nearer than the member in use; 0: it is not */
 };
 
 struct upstream {
@@ -67,7 +73,8 @@ struct upstream {
     size_t backends_count;
     bool reported_full;
     struct backend *active;
-    uint64_t cluster; /* the ID that its members must have; 0: not known yet */
+    uint64_t suspect_ms; /* when it was last lost or late */
+    uint64_t cluster;    /* the ID that its members must have; 0: not known yet */
     bool named; /* a source has named that ID; otherwise the first member in use has shown it */
     struct list link;
     uint64_t retired_ms; /* when the route left it; 0: it is in use */
@@ -105,7 +112,22 @@ const char *upstream_problem(const struct upstream *upstream);
 size_t upstream_count(const struct upstream *upstream, const struct listed_endpoint *listed,
                       bool (*test)(const struct backend *backend));
 
-/* For names.c. */
+/* nearest.c */
+void nearest_init(struct backend *backend);
+/* Measures the distances. Returns a much nearer member that has been healthy for a while, or NULL.
+ */
+struct backend *nearest_find(struct upstream *upstream);
+
+/* Follows a time that drops at once, and rises slowly. */
+static inline uint64_t usual_time(uint64_t usual_ms, uint64_t took_ms)
+{
+    return usual_ms == 0 ? took_ms + 1 : min_u64(took_ms + 1, usual_ms + usual_ms / 16 + 1);
+}
+
+/* For names.c and nearest.c. */
+bool backend_usable(const struct backend *backend);
+/* Has it recently answered a linearizable read? */
+bool backend_healthy(const struct backend *backend);
 bool upstream_is_proxy(const struct proxy *proxy, const char *endpoint);
 /* There must be capacity. The backend has no connections until backend_connect. */
 struct backend *backend_insert(struct upstream *upstream, struct listed_endpoint *listed,
