@@ -52,15 +52,15 @@ class System:
 class EtcdLike(System):
     """Synod, or etcd: they take the same flags."""
 
-    def __init__(self, run, name, size=3, extra=(), wrapper=(), binary=None):
+    def __init__(self, run, name, size=3, extra=(), wrapper=(), binary=None, round_trips=None):
         self.run = run
         self.name = name
         # The harness adds --set and --engine only to its own command.
         flags = [f"--{setting}" for setting in [*run.settings, *([f"engine={run.engine}"] if run.engine else [])]]
         server = [shutil.which(run.arguments.etcd)] if name == "etcd" else [*wrapper, binary or run.server[0], *run.server[1:], *flags]
         run.systems_started += 1
-        self.cluster = run.cluster(size=size, extra=extra, server=server,
-                                   name=f"{name}-{run.systems_started}")
+        self.cluster = run.cluster(size=size, extra=extra, server=server, proxied=bool(round_trips),
+                                   name=f"{name}-{run.systems_started}").place(round_trips or {})
         self.launch()
 
     def launch(self):

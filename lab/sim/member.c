@@ -380,6 +380,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .apply_allowance =
                                         o->slow_apply_ns > 0 ? slow_apply_allowance : NULL,
                                     .lease_ns = o->lease_ns,
+                                    .lease_max_ns = o->lease_max_ns,
                                     .lease_reads = o->lease_reads || local,
                                     .local_reads = local,
                                     .staleness_ns = o->staleness_ns,

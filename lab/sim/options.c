@@ -115,6 +115,7 @@ static const struct field fields[] = {
     NUMBER(adaptive, 0, (1 << SIM_MEMBERS_MAX) - 1),
     WIDE(slow_apply_ns, 0, 10 * SECONDS),
     WIDE(lease_ns, 0, 100 * SECONDS),
+    WIDE(lease_max_ns, 0, 1000 * SECONDS),
     FLAG(lease_reads),
     WIDE(checkpoint_ns, 0, 1000 * SECONDS),
     NUMBER(local_reads, 0, (1 << SIM_MEMBERS_MAX) - 1),
@@ -554,6 +555,16 @@ static void draw_leader_pauses(struct sim_options *o)
     o->weight_lease = (uint32_t)max_u64(o->weight_lease, 10);
 }
 
+/* Automatic read leases start far below the round trip, so that they change often. */
+static void draw_automatic_leases(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 120);
+    if (o->lease_ns == 0 || !draw_percent(&prng, o->regions != 0 ? 80 : 30))
+        return;
+    o->lease_max_ns = o->election_ns;
+    o->lease_ns = min_u64(o->lease_ns, max_u64(o->regions != 0 ? 50 * MS : o->delay_ns, MS));
+}
+
 static void draw_consul(struct sim_options *o)
 {
     struct prng prng = draw_stream(o->seed, 51);
@@ -640,6 +651,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_archivers(options);
     draw_outage(options);
     draw_leader_pauses(options);
+    draw_automatic_leases(options);
     options->checkpoint_ns =
         draw_percent(&prng, 25) ? draw_logarithmic(&prng, 50 * MS, SECONDS) : 0;
 }

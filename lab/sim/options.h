@@ -110,6 +110,7 @@ struct sim_options {
     uint64_t election_ns;
     uint64_t checkpoint_ns; /* interval of lease checkpoints; 0: off */
     uint64_t lease_ns;      /* for reads, at most; 0: none */
+    uint64_t lease_max_ns;  /* it follows the distance up to this length; 0: it is fixed */
     uint64_t staleness_ns;  /* maximum staleness of serializable reads; 0: none */
     uint64_t snapshot_slots;
     uint64_t snapshot_bytes;

@@ -242,7 +242,8 @@ static bool may_revert(const struct sim_member *m)
     if (m->pool.image == NULL || m->replica->incarnation != image->incarnation ||
         image->needs_no_peer || !member_belongs(m) || m->successor != NULL ||
         !members_bootstrapped(sim) ||
-        sim->now - image->taken_ns <= sim->options.lease_ns + sim->options.lease_ns / 8)
+        sim->now - image->taken_ns <=
+            max_u64(sim->options.lease_ns, sim->options.lease_max_ns) * 9 / 8)
         return false;
     if (is_learner(m))
         return journal_last(m->replica->journal) > image->length;

@@ -104,6 +104,12 @@ struct input {
     struct slow_entry slow; /* on any input */
     member_set sick;        /* on any input: a hint that these members are too slow to wait for */
     member_set slow_disks;  /* on any input: a hint that the syncs of these members take long */
+    member_set better;      /* on any input: a hint that these members should rather lead, */
+    member_set worse;       /* and that these should rather not */
+    uint64_t election_ns; /* on any input: it replaces engine_config.election_ns, unless it is 0 */
+    /* On any input: the longest read lease to ask for and to grant from now on, unless it is 0. The
+     * host must make a later incarnation wait for that long. */
+    uint64_t lease_ns;
     struct lsn lsn;
     uint64_t slot;
     uint64_t token;
@@ -207,9 +213,13 @@ struct engine_config {
     uint32_t tail_slots;   /* delivered entries kept in memory for takeovers */
     uint64_t tail_bytes;
     uint64_t lease_ns; /* the longest read lease to grant (read_lease.h); 0: none */
-    bool lease_reads;  /* as leader, read under a lease of that length instead of asking a quorum */
-    bool local_reads;  /* as follower, read under a follower lease (quorum_lease.h) */
-    bool direct_acks;  /* direct acknowledgements, set by the era (quorum/quorum.h) */
+    /* Unless this is 0, the lease follows the distance, in multiples of lease_ns and up to this
+     * length. The engine reports what it needs in its status, and the host allows it in an input.
+     */
+    uint64_t lease_max_ns;
+    bool lease_reads; /* as leader, read under a lease of that length instead of asking a quorum */
+    bool local_reads; /* as follower, read under a follower lease (quorum_lease.h) */
+    bool direct_acks; /* direct acknowledgements, set by the era (quorum/quorum.h) */
     uint32_t lease_drift; /* maximum drift of any clock from true time, in parts per million */
     uint64_t seed;
 };
@@ -242,6 +252,7 @@ struct engine_status {
     uint64_t delivered_upto; /* delivered up to here */
     uint64_t next_slot;      /* leader: next slot to propose; otherwise the last accepted + 1 */
     bool forgot; /* replay could not restore everything that this member had acknowledged */
+    uint64_t lease_wanted_ns; /* see engine_config.lease_max_ns */
     struct engine_counters counters;
     uint32_t peers_count;
     struct engine_peer peers[MEMBERS_MAX];

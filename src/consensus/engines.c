@@ -31,6 +31,10 @@ static bool note_input(struct local *my, const struct input *input)
     my->again = false;
     my->sick = input->sick;
     my->slow_disks = input->slow_disks;
+    my->better = input->better;
+    my->worse = input->worse;
+    my->config.election_ns = input->election_ns != 0 ? input->election_ns : my->config.election_ns;
+    my->lease_ns = input->lease_ns != 0 ? input->lease_ns : my->lease_ns;
     if (input->slow.allowance_ns > 0)
         peers_excuse(my, &input->slow, input->now);
     local_advance(my, input->now);

@@ -257,6 +257,7 @@ static bool open_replica(struct local_member *m)
         .election_ns = c->election_ns,
         .adaptive = c->adaptive,
         .lease_ns = c->lease_ns,
+        .lease_max_ns = c->lease_max_ns,
         .lease_reads = c->lease_reads,
         .local_reads = c->local_reads,
         .staleness_ns = c->staleness_ns,
@@ -335,7 +336,6 @@ static void open_monitor(struct local_member *m)
                                  .grown = m->identity.members_count > m->identity.initial_members,
                                  .stamp = m->config.stamp,
                                  .expects_archiver = m->config.expects_archiver,
-                                 .election_ns = m->config.election_ns,
                                  .limits_hit = on_limits_hit,
                                  .awaits_import = on_awaits_import});
     tls_report(m);

@@ -111,6 +111,7 @@ struct member_config {
     uint64_t election_ns;
     bool adaptive;
     uint64_t lease_ns;
+    uint64_t lease_max_ns;
     bool lease_reads;
     bool local_reads;
     bool checkpoint_consent;

@@ -84,6 +84,7 @@ static json_t *member_of(const struct monitor *m, uint32_t index)
     json_object_set_new(object, "name", document_string(member->name));
     json_object_set_new(object, "client_url", document_string(member->client_url));
     json_object_set_new(object, "metrics_url", document_string(member->report.metrics_url));
+    json_object_set_new(object, "rank", number(listed->rank));
     json_object_set_new(object, "alive", json_boolean(m->health.alive & MEMBER_BIT(index)));
     json_object_set_new(object, "state", document_string(state_of(view, &m->health, index)));
     json_object_set_new(object, "may_stop",
@@ -257,6 +258,15 @@ static void notice_limits(const struct view *view, json_t *notices)
     }
 }
 
+static void notice_faster(const struct monitor *m, json_t *notices)
+{
+    char texts[2][1024];
+    struct text what = text_of(texts[0], sizeof texts[0]);
+    struct text advice = text_of(texts[1], sizeof texts[1]);
+    if (regions_advise(m, &what, &advice))
+        json_array_append_new(notices, notice(&m->view, "faster setting", 0, texts[0], texts[1]));
+}
+
 static int append(const char *data, size_t size, void *out)
 {
     buffer_append(out, bytes_of(data, size));
@@ -288,10 +298,12 @@ void monitor_document(struct monitor *m, const struct monitor_query *query, stru
     json_object_set_new(document, "era", number(agreement.era));
     json_object_set_new(document, "engine", document_string(agreement.engine));
     json_object_set_new(document, "quorums", document_string(agreement.quorums));
+    json_object_set_new(document, "acks", json_string(agreement.direct_acks ? "direct" : "leader"));
     json_object_set_new(document, "alarms", number(alarms));
     json_object_set_new(document, "members", members);
     notice_lines(m, notices);
     notice_limits(&m->view, notices);
+    notice_faster(m, notices);
     for (uint32_t i = 0; i < m->health.notices_count; i++) {
         const struct warning *one = &m->health.notices[i];
         json_array_append_new(notices,

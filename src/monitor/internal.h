@@ -24,6 +24,13 @@ struct sample {
     uint64_t leader;       /* node */
 };
 
+struct load {
+    uint64_t reads;
+    uint64_t writes;
+    uint64_t rounds;
+    uint64_t local_rounds;
+};
+
 struct monitor {
     struct monitor_config config;
     char identity_path[PATH_MAX];
@@ -48,6 +55,7 @@ struct monitor {
     uint64_t syncs[SYNCS_S][HISTOGRAM_BUCKETS]; /* the sync histogram at each sample */
     uint64_t commits[HISTOGRAM_BUCKETS];        /* the commit histogram at the last sample */
     uint64_t writes;
+    struct load loads[LOAD_S]; /* the counters at each sample */
 
     uint64_t absent_ns[MEMBERS_MAX]; /* when a sample last found the member not alive; 0: never */
     uint64_t hit_ns[HIT_KINDS];      /* when the limit last affected a request; 0: never */
@@ -88,6 +96,15 @@ void ready_tick(struct monitor *m);
 json_t *document_string(const char *given);
 json_t *document_id(uint64_t value);
 json_t *document_ids(const struct view *view, member_set set);
+
+/* regions.c: what the status says about members that are far apart. */
+/* Updates the load in the member's own report. Call it before each sample. */
+void regions_measure(struct monitor *m);
+/* Returns the round trips, and describes them in `line`. NULL if all members are near. */
+json_t *regions_round_trips(const struct monitor *m, struct text *line);
+void regions_describe_reads(const struct monitor *m, struct text *line);
+/* Describes a setting that the planner expects to be much faster. False if there is none. */
+bool regions_advise(const struct monitor *m, struct text *what, struct text *advice);
 
 /* summary.c: adds `summary`, `backup`, `certificate`, `quota` and `settings`. */
 void summary_add(const struct monitor *m, json_t *document);

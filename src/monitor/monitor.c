@@ -404,7 +404,7 @@ void monitor_refresh(struct monitor *m, const struct monitor_query *query)
     view->set_aside = m->own.set_aside && m->status.lost && m->status.slot_applied == 0;
     /* Silence is noticed after SILENT_MS, and an election takes up to two timeouts. */
     view->long_outage =
-        ms_since(m, m->served_ns) > SILENT_MS + 2 * m->config.election_ns / MILLISECOND;
+        ms_since(m, m->served_ns) > SILENT_MS + 2 * m->status.election_ns / MILLISECOND;
     view->waiting = m->status.waiting;
     view->bootstrapping = m->status.bootstrapping;
     view->wall_ms = m->config.world->ops->wall_ms(m->config.world);
@@ -552,6 +552,7 @@ static void on_tick(uv_timer_t *timer)
     if (elapsed_ms >= 1000) {
         measure(m, elapsed_ms);
         measure_growth(m);
+        regions_measure(m);
         take_sample(m);
     } else if (summary_hash(m) == m->summary_hash) {
         return;

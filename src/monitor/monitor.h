@@ -27,7 +27,6 @@ struct monitor_config {
     bool grown;        /* the identity file lists members that joined after the bootstrap */
     const char *stamp; /* of the settings from `synod init`; NULL or empty: there is none */
     bool expects_archiver;
-    uint64_t election_ns;
     void *owner;
     /* A bit for each limit (enum limit_hit) that has refused or delayed a request since the last
      * call. May be NULL. */

@@ -87,6 +87,10 @@ static const struct {
     {FIGURE(archive_fault)},
     {"archiver_certificate_expires_s", offsetof(struct report, archiver_tls.expires_s)},
     {"archiver_certificate_life_s", offsetof(struct report, archiver_tls.life_s)},
+    {FIGURE(read_mode)},
+    {FIGURE(recent_reads)},
+    {FIGURE(recent_writes)},
+    {FIGURE(local_reads_percent)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

@@ -130,6 +130,10 @@ struct report {
     uint64_t archive_retired;       /* the sequence number of the last retirement; 0: none */
     uint64_t archive_fault;         /* enum archive_fault */
     struct report_tls archiver_tls; /* only its expiry and life */
+    uint64_t read_mode;             /* 1: quorum, 2: lease, 3: local */
+    uint64_t recent_reads; /* linearizable ones. This and the next two: in the last LOAD_S */
+    uint64_t recent_writes;
+    uint64_t local_reads_percent; /* of its read rounds, those that a lease answered at once */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

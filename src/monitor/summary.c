@@ -260,6 +260,17 @@ static void add_limits(struct summary *s)
     end_line(s, "limits", "Limits", worse(level, level_of(s, "limit")));
 }
 
+static void add_distances(struct summary *s)
+{
+    json_t *round_trips = regions_round_trips(s->monitor, &s->line);
+    if (round_trips == NULL)
+        return;
+    json_object_set_new(s->document, "round_trips", round_trips);
+    end_line(s, "round_trips", "Round trips", LEVEL_OK);
+    regions_describe_reads(s->monitor, &s->line);
+    end_line(s, "reads", "Local reads", say_unreported(s));
+}
+
 void summary_add(const struct monitor *m, json_t *document)
 {
     char line[768];
@@ -279,6 +290,7 @@ void summary_add(const struct monitor *m, json_t *document)
     add_security(&s);
     add_retention(&s);
     add_limits(&s);
+    add_distances(&s);
     json_object_set_new(s.settings, "unreported", document_ids(&m->view, s.unreported));
     json_object_set_new(document, "settings", s.settings);
     json_object_set_new(document, "summary", s.lines);

@@ -160,14 +160,13 @@ static void find_refusal(const struct view *view, uint32_t index, struct cluster
                         ? ""
                         : "Check the status on the other members to see which one. ");
     else if (member->foreign && restored_member(view) != NULL)
-        health_warn(
-            health, "rejected", MEMBER_BIT(index),
-            "%s was not restored like %s: a member of another cluster answers at %s\n"
-            "If you have just restored the cluster, stop %s, move its data directory "
-            "aside, and restore it like the others, from the same snapshot and with the "
-            "same flags and release. If you did not mean to restore %s, stop that member instead.",
-            member->name, restored_member(view), member->peer_url, member->name,
-            restored_member(view));
+        health_warn(health, "rejected", MEMBER_BIT(index),
+                    "%s was not restored like %s: a member of another cluster answers at %s\n"
+                    "If you have just restored the cluster, stop %s, move its data directory "
+                    "aside, and restore it like the others, with the same snapshot, flags and "
+                    "release. If you did not mean to restore %s, stop that member instead.",
+                    member->name, restored_member(view), member->peer_url, member->name,
+                    restored_member(view));
     else
         health_warn(
             health, "rejected", blamed,

@@ -8,7 +8,9 @@
 
 #include <math.h>
 
-#define UNDER_WAY 8        /* a member's batches, or read rounds, in flight (replica/) */
+#define UNDER_WAY 8 /* a member's batches, or read rounds, in flight (replica/) */
+#define EXTRA_BATCHES_MAX 56
+#define EXTRA_BATCH_MS 4
 #define WRITE_SECONDS 6e-6 /* per write, on the leader's core thread */
 #define WRITE_OVERHEAD 100 /* bytes beside the value */
 #define MIB (1024.0 * 1024)
@@ -122,6 +124,14 @@ static double queued(double time, double per_second, uint32_t servers)
     return time + (blocked + waiting) / (1 + waiting) * time / (servers + 1);
 }
 
+static uint32_t batches_max(const struct model *m, uint32_t member)
+{
+    double farthest = 0;
+    for (uint32_t i = 0; i < m->count; i++)
+        farthest = fmax(farthest, m->r[member][i]);
+    return UNDER_WAY + (uint32_t)fmin(farthest / EXTRA_BATCH_MS, EXTRA_BATCHES_MAX);
+}
+
 static struct model model_of(const struct plan_world *world, const struct plan_layout *layout)
 {
     struct model m = {
@@ -141,8 +151,8 @@ static struct model model_of(const struct plan_world *world, const struct plan_l
             m.holders = fmax(m.holders, m.r[m.leader][i]);
     m.agree = fmax(model_when(&m, ACCEPTS, m.leader, m.leader) + world->sync, m.holders);
     for (uint32_t i = 0; i < m.count; i++)
-        m.slots[i] =
-            fmin(m.part[i] * world->writes / 1000, UNDER_WAY / (m.r[i][m.leader] + m.agree));
+        m.slots[i] = fmin(m.part[i] * world->writes / 1000,
+                          batches_max(&m, i) / (m.r[i][m.leader] + m.agree));
     double overlap = world->writes * 2 * m.longest / 1000;
     m.apart = overlap <= (world->steady ? 1 : 0.01);
     return m;
@@ -207,12 +217,15 @@ static double write_time(const struct model *m, uint32_t via)
 /* --- Reads ----------------------------------------------------------------------------------- */
 
 #define ELECTION_DEFAULT_MS 1000U /* of synod serve */
+#define FOLLOWED_MS_MAX 750       /* its timers follow round trips up to this length */
 
 static struct plan_timings timings_of(const struct model *m)
 {
     uint32_t lease = 100 * (uint32_t)fmax(1, ceil(4 * m->longest / 100));
-    uint32_t election = lease > ELECTION_DEFAULT_MS ? lease : ELECTION_DEFAULT_MS;
-    return (struct plan_timings){election / 10, election, lease, election == ELECTION_DEFAULT_MS};
+    uint32_t election = (uint32_t)fmax(ELECTION_DEFAULT_MS, fmax(lease, ceil(5 * m->longest)));
+    bool adaptive = m->longest <= FOLLOWED_MS_MAX;
+    return (struct plan_timings){(adaptive ? ELECTION_DEFAULT_MS : election) / 10, election, lease,
+                                 adaptive};
 }
 
 /* The mean time by which a read's wait for slots exceeds `from`. The leader waits for exposed
@@ -251,6 +264,9 @@ static double read_at_leader(const struct model *m)
 /* A holder waits for the slots that were announced, or for the leader if that is sooner. */
 static double read_time(const struct model *m, uint32_t via, double at_leader)
 {
+    member_set both = (member_set)1 << via | (member_set)1 << m->leader;
+    if (via != m->leader && suffice(m, CONFIRMS, both))
+        at_leader = read_held_up(m, m->leader, 0);
     double asking = m->r[via][m->leader] + at_leader;
     if (m->layout->reads != PLAN_LOCAL || via == m->leader)
         return asking;
@@ -289,7 +305,7 @@ struct plan_times plan_times(const struct plan_world *world, const struct plan_l
         double write = write_time(&m, via);
         double read = read_time(&m, via, at_leader);
         of->stale = world->rtt[site][layout->sites[via]];
-        of->write = of->stale + queued(write, m.part[via] * world->writes, UNDER_WAY);
+        of->write = of->stale + queued(write, m.part[via] * world->writes, batches_max(&m, via));
         of->read = of->stale + queued(read, m.part[via] * world->reads, UNDER_WAY);
         times.mean.write += clients * of->write;
         times.mean.read += clients * of->read;

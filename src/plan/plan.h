@@ -11,6 +11,8 @@
 #define PLAN_SITES_MAX 13
 #define PLAN_MEMBERS_MAX 9
 #define PLAN_NAME_MAX 64
+#define PLAN_READS_USUAL 45 /* the load, unless it is known */
+#define PLAN_WRITES_USUAL 5
 #define PLAN_WITHIN_A_SITE 1.0 /* the usual round trip */
 
 struct plan_site {
@@ -75,12 +77,12 @@ struct plan_times {
     const char *limit; /* what limits them */
 };
 
-/* The timing flags that the members need. */
+/* The timings that the members need. */
 struct plan_timings {
     uint32_t heartbeat;
     uint32_t election;
     uint32_t lease;
-    bool adaptive; /* they are the defaults, so no flag has to fix the election timeout */
+    bool adaptive; /* the members arrive at them without flags */
 };
 
 /* latency.c */

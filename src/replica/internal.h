@@ -21,7 +21,9 @@
 #define BACKLOG_BYTES_MAX (UINT64_C(64) * 1024 * 1024)
 /* The clock drift that leases tolerate, in parts per million: 1000 times that of a quartz. */
 #define LEASE_DRIFT 10000U
-#define WARN_INTERVAL_NS (5 * SECOND) /* between repeats of a warning */
+#define NEARER_NS (2 * MILLISECOND)     /* round trips differ by less within one data centre */
+#define REQUEST_TIMEOUT_NS (5 * SECOND) /* plus two election timeouts, as etcd's clients expect */
+#define WARN_INTERVAL_NS (5 * SECOND)   /* between repeats of a warning */
 
 #define RECORD_METADATA (RECORD_HOST + 1)
 #define RECORD_ERA (RECORD_HOST + 2)
@@ -37,7 +39,6 @@ struct replica {
     struct snapshot_config snapshot_config;
     uint16_t self;     /* this member's node number */
     uint64_t alive_ns; /* when it was opened */
-    uint64_t request_timeout_ns;
 
     /* Written by loop/, and read by all. storage/ sets `machine` at boot; replica_fail, `failed`.
      */
@@ -77,7 +78,15 @@ struct replica {
     struct snapshot_info snapshot; /* catchup/, storage/ at boot: the newest published one */
     member_set sick;               /* health/: members that are much slower than another voter */
     member_set slow_disks;         /* health/: members that have recently waited long for a sync */
-    uint16_t lessor_node;          /* membership/: according to the log; NODE_NONE: none yet */
+    member_set better;             /* health/: members that should rather lead than this one */
+    member_set worse;              /* health/: the opposite */
+    uint64_t write_ns[MEMBERS_MAX]; /* health/: the mean time of a write if each one led; or 0 */
+    uint64_t distance_ns;           /* health/: the longest usual round trip to a voter */
+    uint64_t election_ns;           /* health/: the election timeout, which follows that distance */
+    uint64_t request_timeout_ns;    /* health/: it follows too, but never falls */
+    uint64_t voters_lease_ns;       /* health/: no other voter holds a longer read lease */
+    uint64_t lease_ns;              /* recovery/: the longest read lease that may be granted now */
+    uint16_t lessor_node;           /* membership/: according to the log; NODE_NONE: none yet */
     uint64_t lessor_round;
     struct replica_counts counts; /* any part */
 
@@ -166,8 +175,12 @@ void members_names(const struct replica *r, member_set set, struct text *names);
 void members_log(const struct replica *r, enum log_level level, const char *what, member_set set);
 /* The member with this peer URL whose ID is not `but`, or NULL. */
 const struct member *members_at(const struct replica *r, struct bytes url, uint64_t but);
-/* The first member of the set with the highest rank; NODE_NONE if the set is empty. */
-uint16_t members_highest_rank(const struct configuration *configuration, member_set set);
+/* Would writes be clearly faster if the member at index `a` led than if `b` did? */
+bool members_nearer(const struct replica *r, uint32_t a, uint32_t b);
+/* The member of the set that should lead: one of the highest rank, and of those the nearest or else
+ * the first. NODE_NONE if the set is empty. */
+uint16_t members_preferred(const struct replica *r, const struct configuration *configuration,
+                           member_set set);
 /* The command that publishes this member's name and client URLs. It omits the peer URLs, which may
  * have been updated while the member was down. */
 struct command members_own(const struct replica *r);

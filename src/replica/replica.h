@@ -67,8 +67,9 @@ struct replica_config {
     uint8_t rank;             /* see quorum/quorum.h */
     uint64_t heartbeat_ns;
     uint64_t election_ns;
-    bool adaptive;           /* a leader is suspected sooner while its heartbeats are punctual */
+    bool adaptive;           /* the election timeout follows the measured delays and distances */
     uint64_t lease_ns;       /* the longest read lease that this member grants a leader; 0: none */
+    uint64_t lease_max_ns;   /* the lease follows the distance up to this length; 0: it is fixed */
     bool lease_reads;        /* as leader, it serves reads under such leases */
     bool local_reads;        /* as follower, it serves reads under a follower read lease */
     uint64_t staleness_ns;   /* the maximum age of a serializable read; 0: unlimited */

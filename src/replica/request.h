@@ -240,9 +240,10 @@ struct replica_counts {
     uint64_t reads;
     uint64_t reads_failed;
     uint64_t read_rounds;
-    uint64_t read_rounds_slow; /* over 500 ms */
-    uint64_t heartbeats_late;  /* the leader woke more than a heartbeat interval late */
-    uint64_t compacted_ms;     /* when the last compaction ended, since 1970; 0: never */
+    uint64_t read_rounds_local; /* answered at once, under a lease */
+    uint64_t read_rounds_slow;  /* over 500 ms */
+    uint64_t heartbeats_late;   /* the leader woke more than a heartbeat interval late */
+    uint64_t compacted_ms;      /* when the last compaction ended, since 1970; 0: never */
     struct replica_stages stages;
     struct histogram batch_commands;    /* commands per batch; first bucket 1 */
     struct histogram commit_ns;         /* from submit to applied; short */
@@ -290,6 +291,10 @@ struct replica_status {
     uint64_t leader_changes;
     uint64_t elections;
     uint64_t ballots_burned;
+    uint64_t election_ns; /* the election timeout, which may follow the distance */
+    uint64_t lease_ns;    /* the read lease, likewise */
+    bool lease_reads;     /* this and the next: as in replica_config */
+    bool local_reads;
     uint64_t leaderless_ns; /* how long no leader has been known; 0: there is one */
     uint64_t disk_wait_ns;  /* how long records have waited without any becoming durable */
     uint64_t slow_ns;       /* as in struct replica_peer */
@@ -305,6 +310,8 @@ struct replica_status {
 };
 
 void replica_status(struct replica *replica, struct replica_status *ret_status);
+/* The usual round trip between the members at these indexes; 0: unknown. */
+uint64_t replica_round_trip(const struct replica *replica, uint32_t a, uint32_t b);
 /* How many entries of the log are not applied yet, without those that a later leader is known to
  * have replaced. Its cost grows with that number. `ret_term`: the latest term in the log. */
 uint64_t replica_unapplied(const struct replica *replica, uint64_t *ret_term);

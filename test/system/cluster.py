@@ -282,6 +282,13 @@ class Cluster:
             member.start()
         return self.wait_ready(seconds)
 
+    def place(self, round_trips_ms):
+        """Delays the links of a proxied cluster: {("m1", "m2"): 70}. "clients" names those at `far_endpoint`."""
+        for (a, b), milliseconds in round_trips_ms.items():
+            self.proxy.slow(a, b, delay=milliseconds / 2000)
+            self.proxy.slow(b, a, delay=milliseconds / 2000)
+        return self
+
     def wait_ready(self, seconds=60):
         """Healthy, and connected to: no test shall meet what happens to a channel that is being made."""
         self.wait_healthy(seconds)

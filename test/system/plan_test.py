@@ -50,8 +50,9 @@ def estimates(run, check):
     plan = plans(run, "layout vir vir vir", "read-mode quorum")[0]
     check("a silent leader is missed after the adaptive timeout", 220 < plan["leader_silent_ms"] < 300, str(plan))
     plan = plans(run, "layout vir* ams tok", "read-mode quorum", "rtt vir tok 400ms")[0]
-    check("or after the one that the commands fix",
-          plan["leader_silent_ms"] > 1600 and "--election-timeout 1600" in plan["members"][0]["command"], str(plan))
+    check("which follows the distance", plan["leader_silent_ms"] > 1600 and "--election-timeout" not in plan["members"][0]["command"], str(plan))
+    plan = plans(run, "layout vir* ams tok", "read-mode lease", "rtt vir tok 900ms")[0]
+    check("or after the one that the commands fix", "--election-timeout 4500" in plan["members"][0]["command"], str(plan))
     for sites, more, least, most in (("us-east-1* us-east-2 us-west-2", (), 6, 15), ("us-east-1* us-east4 eastus", (), 2, 5),
                                      ("us-east-1* us-east-2 us-west-2", ("rtt us-east-1 us-east-2 30ms",), 30, 33)):
         plan = plans(run, *PLAIN[1:], f"layout {sites}", "clients us-east-1 100%", "survive region", *more)[0]

@@ -48,7 +48,7 @@ static void serve_command(const struct plan_world *world, const struct plan_choi
         asked |= world->sites[site].clients > 0 && choice->times.via[site] == member;
     enum plan_reads reads = layout->reads == PLAN_LOCAL && !asked ? PLAN_LEASE : layout->reads;
     char lease[32] = "";
-    if (reads != PLAN_QUORUM)
+    if (reads != PLAN_QUORUM && !timings.adaptive)
         snprintf(lease, sizeof lease, " --read-lease %ums", timings.lease);
     char timing[96] = "";
     if (!timings.adaptive)
@@ -211,6 +211,14 @@ void answer_print(const struct question *q, const struct plan_choices *choices)
         printf("Round trips between cloud regions are estimates. Add measured ones like this: rtt "
                "%s %s 20ms\n",
                world->sites[0].name, world->sites[1].name);
+    struct running_commands changes;
+    if (running_commands(q, layout, &changes)) {
+        puts(changes.count > 0 ? "\nTo change the running cluster to layout A:\n"
+                               : "\nThe running cluster already has layout A.");
+        for (uint32_t i = 0; i < changes.count; i++)
+            print_safely(stdout, "  %s\n", changes.of[i]);
+        return;
+    }
     printf("\nTo start layout A, replace the hosts m1 to m%u with your machines' addresses:\n",
            layout->count);
     for (uint32_t i = 0; i < layout->count; i++) {
@@ -307,6 +315,13 @@ void answer_print_json(const struct question *q, const struct plan_choices *choi
     for (uint32_t i = 0; i < choices->count; i++) {
         json_object_begin(&json, NULL);
         json_choice(&json, &q->world, &choices->of[i]);
+        struct running_commands changes;
+        if (running_commands(q, &choices->of[i].layout, &changes)) {
+            json_array_begin(&json, "changes");
+            for (uint32_t k = 0; k < changes.count; k++)
+                json_text(&json, NULL, changes.of[k]);
+            json_array_end(&json);
+        }
         json_bool(&json, "meets_goals", choices->of[i].downtime <= q->goals.downtime);
         json_object_end(&json);
     }

@@ -110,6 +110,7 @@ static enum exit_code measure(struct question *q, struct options *options)
                      q->endpoint, q->endpoint);
         code = EXIT_CODE_UNREACHABLE;
     }
+    q->cluster = json_deep_copy(survey.best);
     survey_release(&survey);
     session_release(&session);
     return code;
@@ -130,13 +131,10 @@ static const char *obstacle(const struct question *q, const struct plan_choices 
            "4 to also lose a member";
 }
 
-static enum exit_code run(struct options *options)
+static enum exit_code plan(struct question *q, struct options *options)
 {
-    struct question question;
-    struct question *q = &question;
     struct plan_choices choices;
     enum exit_code code = EXIT_CODE_OK;
-    question_init(q);
     for (int i = 0; i < options->arguments_count && code == EXIT_CODE_OK; i++)
         code = read_argument(q, options, options->arguments[i]);
     if (code == EXIT_CODE_OK && q->endpoint[0] != '\0')
@@ -155,6 +153,15 @@ static enum exit_code run(struct options *options)
     fflush(stdout);
     print_safely(stderr, "synod plan: %s\n", obstacle(q, &choices));
     return EXIT_CODE_FAILED;
+}
+
+static enum exit_code run(struct options *options)
+{
+    struct question question;
+    question_init(&question);
+    enum exit_code code = plan(&question, options);
+    json_decref(question.cluster);
+    return code;
 }
 
 const struct subcommand cmd_plan = {&spec, .run = run};

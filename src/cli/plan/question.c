@@ -38,8 +38,8 @@ void question_init(struct question *q)
                                      .engines = UINT32_MAX,
                                      .read_modes = UINT32_MAX,
                                      .acks = UINT32_MAX}};
-    q->world.writes = 5;
-    q->world.reads = 45;
+    q->world.writes = PLAN_WRITES_USUAL;
+    q->world.reads = PLAN_READS_USUAL;
     for (uint32_t a = 0; a < PLAN_SITES_MAX; a++)
         for (uint32_t b = 0; b < PLAN_SITES_MAX; b++)
             q->world.rtt[a][b] = -1;

@@ -12,6 +12,7 @@ struct question {
     bool survives;  /* a `survive` line was given */
     bool estimated; /* a round trip was estimated from a cloud region's position */
     char endpoint[QUESTION_LINE_MAX]; /* whose cluster has measured round trips; empty: none */
+    struct json_t *cluster;           /* its /status.json, owned; NULL: none */
     char quorums[QUESTION_LINE_MAX];
     char error[2 * QUESTION_LINE_MAX]; /* why a function below returned false */
 };
@@ -35,6 +36,15 @@ double place_round_trip_ms(uint32_t a, uint32_t b);
 /* answer.c: prints to standard output; answer_print needs at least one choice */
 void answer_print(const struct question *q, const struct plan_choices *choices);
 void answer_print_json(const struct question *q, const struct plan_choices *choices);
+
+/* running.c */
+struct running_commands {
+    uint32_t count;
+    char of[6 + PLAN_MEMBERS_MAX][2 * QUESTION_LINE_MAX]; /* commands, and comments after a # */
+};
+/* The commands that give the measured cluster this layout. False if it has other voters. */
+bool running_commands(const struct question *q, const struct plan_layout *layout,
+                      struct running_commands *ret_commands);
 
 /* Members are called m1, m2, ... */
 extern const char *const plan_member_names[PLAN_MEMBERS_MAX];

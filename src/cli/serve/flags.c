@@ -169,7 +169,8 @@ const struct option serve_flags[] = {
     {"election-timeout", OPTION_NUMBER, .preset = "1000", .minimum = 5, .maximum = INT32_MAX,
      .hint = "MS",
      .help = "milliseconds without a heartbeat before a new leader is elected; at least 5 times "
-             "--heartbeat-interval. If not set, it adapts to measured delays, from 220 to 1000"},
+             "--heartbeat-interval. If not set, it adapts to measured delays, from 220 to 1000, or "
+             "to five round trips if that is longer"},
     {"read-mode", OPTION_STRING, .preset = "quorum", .hint = "MODE", .choice = plan_read_mode,
      .help = "how this member keeps reads linearizable. quorum: the leader confirms each batch of "
              "reads with a quorum. lease: the leader holds a lease (--read-lease), during which no "
@@ -177,8 +178,9 @@ const struct option serve_flags[] = {
              "follower, so every write waits for it"},
     {"read-lease", OPTION_DURATION, .preset = "100ms", .minimum = INT64_C(10000000),
      .maximum = INT64_C(50000000000), .hint = "DURATION",
-     .help = "duration of a read lease; use the same on all members. Choose at least 4 round trips "
-             "between members, and at most --election-timeout. Failover can take this much longer"},
+     .help = "duration of a read lease; failover can take this much longer. If not set, it is four "
+             "round trips between members, from 100 ms to 3 s. Otherwise use the same on all "
+             "members, and at most --election-timeout"},
     {"feature-gates", OPTION_LIST, .hint = "NAME=BOOL",
      .help = "etcd's feature gates. LeaseCheckpoint=true keeps the remaining time of leases across "
              "leader changes and restarts, and rules out a rollback to 0.2.0"},
@@ -191,7 +193,7 @@ const struct option serve_flags[] = {
     {"max-staleness", OPTION_DURATION, .preset = "0s", .maximum = INT64_C(86400000000000),
      .hint = "DURATION",
      .help = "serve serializable reads only from state known to be at most this old (0: no limit); "
-             "choose at least 2 round trips to the leader"},
+             "choose more than twice the time of a linearizable read"},
     {"clock-uncertainty", OPTION_DURATION, .preset = "0s", .maximum = INT64_C(60000000000),
      .hint = "DURATION",
      .help = "maximum error of this machine's clock, for commit timestamps and --commit-wait (0: "

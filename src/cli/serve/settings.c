@@ -93,6 +93,8 @@ static void read_replica(struct serve *s)
     c->election_ns = (uint64_t)options_number(o, "election-timeout") * MILLISECOND;
     c->adaptive = !options_given(o, "election-timeout");
     c->lease_ns = (uint64_t)options_duration_ns(o, "read-lease");
+    /* Members that lose their data wait for this long, so no release may raise it. */
+    c->lease_max_ns = options_given(o, "read-lease") ? 0 : 3 * SECOND;
     c->lease_reads = !flag_is(s, "read-mode", "quorum");
     c->local_reads = flag_is(s, "read-mode", "local");
     if (serve_lease_checkpoints(s))

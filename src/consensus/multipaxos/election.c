@@ -147,7 +147,10 @@ void multipaxos_on_pre_prepare(struct multipaxos *p, struct peer *peer,
         (!election_leader_is_fresh(e, &p->my) && !supports_another(p, peer))) {
         reply.flags |= FLAG_WILLING;
         /* A member that must fetch first would keep this one waiting for its whole catch-up. */
-        if (e->phase == PHASE_FOLLOWING && message->delivered_upto >= p->log.base)
+        bool current = message->delivered_upto >= p->log.base;
+        if (current && e->phase == PHASE_PRE_CANDIDATE && (p->my.better & peer_bit(peer)) != 0)
+            multipaxos_step_down(p);
+        if (current && e->phase == PHASE_FOLLOWING)
             election_yield(e, &p->my);
     }
     multipaxos_send(p, fx, peer->node, &reply, NULL);

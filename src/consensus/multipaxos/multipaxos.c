@@ -63,6 +63,8 @@ static void read_send(const struct local *my, uint16_t to, const struct read_ind
     message.id = read->id;
     message.slot = read->slot;
     message.lease = read->lease;
+    if (read->kind == READ_INDEX && multipaxos_may_vote(p))
+        message.flags = FLAG_WILLING;
     effects_send_until(fx, to, effects_header(fx, &multipaxos_messages, &message), read->until);
 }
 
@@ -90,6 +92,7 @@ static void read_receive(struct multipaxos *p, struct peer *peer,
         return;
     struct read_index_message read = {
         .kind = kind, .id = message->id, .slot = message->slot, .lease = message->lease};
+    read.confirms = !other && (message->flags & FLAG_WILLING) != 0;
     read_index_on_message(&p->reads, multipaxos_reads(p), peer, &read, fx);
 }
 

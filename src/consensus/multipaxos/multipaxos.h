@@ -47,7 +47,7 @@ enum {
     FLAG_LEADING = 1,   /* HEARTBEAT: I lead in the ballot of this message */
     FLAG_HEARS_YOU = 2, /* HEARTBEAT: your messages reach me */
     FLAG_RECEIVING = 4, /* HEARTBEAT: data from you is arriving, and your heartbeat is late */
-    FLAG_WILLING = 8,   /* PRE_PROMISE: yes */
+    FLAG_WILLING = 8,   /* PRE_PROMISE: yes. READ_INDEX: I may vote */
     FLAG_REPORT = 16,   /* PROMISE: `slot` holds a value */
     FLAG_CHOSEN = 32,   /* PROMISE, record: and it is known to be chosen */
     FLAG_FLOOR = 64,    /* PROMISE: all of (from, slot] is chosen, but not in memory any more */

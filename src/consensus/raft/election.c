@@ -178,7 +178,7 @@ static bool covers(const struct raft *p, const struct raft_message *message)
     return raft_log_covered_by(p, message->log_term, message->slot);
 }
 
-/* If both members are pre-candidates, the one with the better log, or else the higher node number,
+/* If both members are pre-candidates, the one with the better log, or else the preferred one,
  * continues. */
 static bool yields(const struct raft *p, const struct peer *peer,
                    const struct raft_message *message)
@@ -190,7 +190,7 @@ static bool yields(const struct raft *p, const struct peer *peer,
         return true;
     bool same =
         message->log_term == term_log_last_term(&p->history) && message->slot == p->log.last;
-    return !same || peer->node > p->my.config.self;
+    return !same || election_prefers(&p->my, peer);
 }
 
 /* True if this member offers no log repair: it has no vote, has heard a leader recently, or could

@@ -49,6 +49,8 @@ static void read_send(const struct local *my, uint16_t to, const struct read_ind
     message.id = read->id;
     message.slot = read->slot;
     message.lease = read->lease;
+    if (read->kind == READ_INDEX && term_log_may_vote(&p->history))
+        message.flags = RAFT_FLAG_GRANTED;
     effects_send_until(fx, to, effects_header(fx, &raft_messages, &message), read->until);
 }
 
@@ -75,6 +77,7 @@ static void read_receive(struct raft *p, struct peer *peer, const struct raft_me
         return;
     struct read_index_message read = {
         .kind = kind, .id = message->id, .slot = message->slot, .lease = message->lease};
+    read.confirms = message->term == p->term && (message->flags & RAFT_FLAG_GRANTED) != 0;
     read_index_on_message(&p->reads, raft_reads(p), peer, &read, fx);
 }
 

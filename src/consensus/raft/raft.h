@@ -49,7 +49,7 @@ enum {
     RAFT_FLAG_HEARS_YOU = 2, /* BEAT: your messages reach me */
     RAFT_FLAG_ANSWER = 4,    /* BEAT: reply with your match index */
     RAFT_FLAG_TRANSFER = 8,  /* VOTE: the leader requested this election */
-    RAFT_FLAG_GRANTED = 16,  /* replies: yes */
+    RAFT_FLAG_GRANTED = 16,  /* replies: yes. READ_INDEX: I may vote */
     RAFT_FLAG_JUMP = 32,     /* HARD record: the log restarts after its slot */
 };
 

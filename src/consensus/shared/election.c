@@ -108,6 +108,13 @@ void election_yield(struct election *e, const struct local *my)
     e->watching = false;
 }
 
+bool election_prefers(const struct local *my, const struct peer *peer)
+{
+    if (((my->better | my->worse) & peer_bit(peer)) != 0)
+        return (my->better & peer_bit(peer)) != 0;
+    return peer->node > my->config.self;
+}
+
 static void within(struct election *e, const struct local *my, uint64_t delay)
 {
     e->campaign_at = min_u64(e->campaign_at, my->now + delay);

@@ -78,6 +78,9 @@ void election_start(struct election *e, const struct local *my);
 
 /* Postpones campaigning after granting a pre-vote, so that the other candidate can win. */
 void election_yield(struct election *e, const struct local *my);
+/* Which of two pre-candidates with equal logs continues? True for the peer. The host's hint
+ * decides, and otherwise the higher node number. */
+bool election_prefers(const struct local *my, const struct peer *peer);
 /* Campaigns soon, because there is no leader left to disrupt. */
 void election_hurry(struct election *e, const struct local *my);
 /* Resets the backoff and campaigns soon, because the cause of the last failures is gone or, unless

@@ -4,6 +4,7 @@
 
 /* Bulk work stops when only this many effects are free, to leave space for the rest of the step. */
 #define EFFECTS_RESERVE 256
+#define ROUND_TRIPS_A_LEASE 4
 
 void local_init(struct local *my, const struct engine_config *config)
 {
@@ -14,6 +15,7 @@ void local_init(struct local *my, const struct engine_config *config)
     ensure(config->election_ns >= config->heartbeat_ns);
     memset(my, 0, sizeof *my);
     my->config = *config;
+    my->lease_ns = config->lease_ns;
     my->index = (uint32_t)index;
     my->self = (member_set)1 << index;
     my->everybody = configuration_all(config->configuration);
@@ -79,8 +81,55 @@ bool local_may_add(struct local *my, const struct effects *fx)
     return false;
 }
 
+uint64_t local_lease_for(const struct local *my, uint64_t round_trip_ns)
+{
+    uint64_t unit = my->config.lease_ns;
+    if (my->config.lease_max_ns == 0 || unit == 0)
+        return unit;
+    uint64_t length = (ROUND_TRIPS_A_LEASE * round_trip_ns + unit - 1) / unit * unit;
+    return max_u64(unit, min_u64(length, min_u64(my->config.lease_max_ns, my->config.election_ns)));
+}
+
+void peer_asks_for_lease(const struct local *my, struct peer *peer, uint64_t length_ns)
+{
+    if (length_ns == 0 || length_ns > my->config.lease_max_ns)
+        return;
+    peer->lease_ns = length_ns;
+    peer->lease_asked_ns = my->now;
+}
+
+/* The round trip to the nearest live members that can confirm a read round; 0 if there are none. */
+static uint64_t confirmation_distance(const struct local *my)
+{
+    uint64_t nearest = TIME_NEVER;
+    for (const struct peer *farthest = peer_next(my, NULL); farthest != NULL;
+         farthest = peer_next(my, farthest)) {
+        member_set others = my->everybody & ~my->self;
+        peers_each (peer, my)
+            if (peer_up(my, peer) && peer->distance_ns <= farthest->distance_ns)
+                others &= ~peer_bit(peer);
+        if (!local_phase1(my, others))
+            nearest = min_u64(nearest, farthest->distance_ns);
+    }
+    return nearest != TIME_NEVER ? nearest : 0;
+}
+
+/* What the peers have recently asked for, and what this member needs to hold a lease as leader. */
+static uint64_t lease_wanted(const struct local *my)
+{
+    uint64_t asked = 0;
+    peers_each (peer, my)
+        if (!local_passed(my, peer->lease_asked_ns, my->config.election_ns))
+            asked = max_u64(asked, peer->lease_ns);
+    if (my->config.lease_max_ns == 0 || (asked == 0 && !my->config.lease_reads))
+        return 0;
+    bool near = local_lease_for(my, peers_distance(my)) == my->config.lease_ns;
+    return max_u64(asked, local_lease_for(my, near ? 0 : confirmation_distance(my)));
+}
+
 void local_status(const struct local *my, struct engine_status *ret_status)
 {
+    ret_status->lease_wanted_ns = lease_wanted(my);
     ret_status->forgot = my->nonvoting;
     ret_status->counters = my->counters;
     ret_status->peers_count = 0;

@@ -33,6 +33,8 @@ struct peer {
     uint64_t backlog_began_ns;
     uint64_t backlog_ns;       /* when bulk data to or from it was last in transit; 0: never */
     uint64_t reads_locally_ns; /* when it last reported local reads; 0: never */
+    uint64_t lease_ns;         /* the read lease or follower lease that it last asked for, */
+    uint64_t lease_asked_ns;   /* and when; 0: never */
     uint64_t stamp;            /* its clock in its last heartbeat */
     uint64_t stamp_ns;         /* when that heartbeat arrived */
     uint64_t round_trip_ns;
@@ -51,7 +53,10 @@ struct local {
     member_set everybody;
     member_set voters;
     member_set sick;       /* too slow to wait for, according to the last input */
-    member_set slow_disks; /* likewise. The model checker gives neither hint */
+    member_set slow_disks; /* likewise. The model checker gives none of these hints */
+    member_set better;
+    member_set worse;
+    uint64_t lease_ns; /* the longest read lease that the host allows now */
     uint64_t now;
     struct lsn durable;
     bool started;
@@ -134,6 +139,11 @@ void peer_measure(struct local *my, struct peer *peer, uint64_t stamp, uint64_t 
 uint64_t peers_round_trip(const struct local *my);
 /* The same without the time that messages spent in queues, as after a member was frozen. */
 uint64_t peers_distance(const struct local *my);
+/* The read lease with which renewals over this round trip leave no gap, as far as the
+ * configuration allows it. */
+uint64_t local_lease_for(const struct local *my, uint64_t round_trip_ns);
+/* Notes that the peer has asked for a lease of this length, which may be 0. */
+void peer_asks_for_lease(const struct local *my, struct peer *peer, uint64_t length_ns);
 /* Hashes the fields that affect future behaviour (engine_ops.fingerprint). */
 uint64_t local_fold(const struct local *my, uint64_t hash);
 

@@ -163,16 +163,31 @@ bool local_reads_use(struct local_reads *local, const struct local *my)
     return follower_lease_holds(&local->grant, my->now);
 }
 
-/* Writes wait for lease holders. So a member whose replies arrive too late to be useful, or not at
- * all, only probes the link. */
+/* Has this member delivered all that the leader reported within this time? */
+static bool keeps_up(struct local_reads *local, struct read_index_view view,
+                     const struct peer *leader, uint64_t within_ns)
+{
+    if (view.slot >= local->target_slot) {
+        local->current_ns = view.slot >= leader->delivered_upto ? view.my->now : local->target_ns;
+        local->target_slot = leader->delivered_upto;
+        local->target_ns = view.my->now;
+    }
+    return !local_passed(view.my, local->current_ns, within_ns);
+}
+
+/* Writes wait for lease holders. So a member only probes the link if its replies arrive too late to
+ * be useful, or not at all, or if it is too far behind to answer reads. */
 static void ask(struct read_index *reads, struct read_index_view view, struct effects *fx)
 {
     struct local_reads *local = &reads->local;
     const struct local *my = view.my;
     struct lease_message message = {.incarnation = local->incarnation, .stamp = my->now};
-    local->ask_at = my->now + my->config.lease_ns / ASKS_A_LEASE + 1;
-    if (!local_passed(my, local->answered_ns, my->config.lease_ns * 2 / 3))
-        message.lease = my->config.lease_ns;
+    const struct peer *leader = local_peer(my, view.election->leader);
+    uint64_t length = local_lease_for(my, leader != NULL ? leader->distance_ns : 0);
+    bool current = leader != NULL && keeps_up(local, view, leader, length);
+    local->ask_at = my->now + length / ASKS_A_LEASE + 1;
+    if (current && !local_passed(my, local->answered_ns, length * 2 / 3))
+        message.lease = length;
     if (view.ready)
         read_lease_delegate(&reads->lease); /* so that the leader's own reads are local too */
     else if (view.election->leader != NODE_NONE)
@@ -202,6 +217,7 @@ bool local_reads_on_message(struct read_index *reads, struct read_index_view vie
         !header_decode(&lease_messages, input->header, &message))
         return false;
     if (message.kind == SHARE_ASK) {
+        peer_asks_for_lease(view.my, from, message.lease);
         on_ask(reads, view, from, message, fx);
     } else if (message.kind == SHARE_GRANT) {
         on_grant(local, view.my, &message);

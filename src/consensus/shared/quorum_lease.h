@@ -78,6 +78,9 @@ struct local_reads {
     uint64_t ask_at;
     uint64_t answered_ns; /* when it sent the last request that was answered */
     uint64_t mode_ns;     /* when it sent its last SHARE_MODE */
+    uint64_t target_slot; /* what the leader had delivered */
+    uint64_t target_ns;   /* at this time */
+    uint64_t current_ns;  /* the last such time whose slot is delivered here; 0: none */
     /* Leader. */
     struct follower_leases granted;
     uint64_t announced_upto;

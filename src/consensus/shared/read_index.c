@@ -22,7 +22,8 @@ static struct pending_read *read_add(struct read_index *reads, const struct loca
         if (read->state != READ_FREE)
             continue;
         *read = (struct pending_read){.state = READ_WAITING,
-                                      .deadline = my->now + my->config.election_ns};
+                                      .deadline = my->now + my->config.election_ns +
+                                                  2 * peers_round_trip(my)};
         reads->count++;
         return read;
     }
@@ -158,7 +159,7 @@ static void round_confirm(struct read_index *reads, struct read_index_view view,
     if (local_phase1(my, my->everybody & ~round->acks))
         return;
     if (round->lease != 0 && !local_phase1(my, my->everybody & ~round->grants))
-        read_lease_hold(&reads->lease, round->began_ns);
+        read_lease_hold(&reads->lease, round->began_ns, round->lease);
     for (uint32_t i = 0; i < READS_MAX; i++)
         if (reads->reads[i].state == READ_CONFIRMING && reads->reads[i].round <= id)
             read_answer(reads, view, &reads->reads[i], fx);
@@ -227,9 +228,12 @@ static void on_ack(struct read_index *reads, struct read_index_view view, struct
 
 /* Handles a follower's READ_INDEX. An answer based on the lease is sent only while the lease is
  * valid. */
-static void on_index(struct read_index *reads, struct read_index_view view, uint16_t from,
-                     uint64_t id, struct effects *fx)
+static void on_index(struct read_index *reads, struct read_index_view view,
+                     const struct peer *asker, const struct read_index_message *message,
+                     struct effects *fx)
 {
+    uint16_t from = asker->node;
+    uint64_t id = message->id;
     uint64_t until = read_until(reads, view);
     if (until != 0) {
         struct read_index_message answer = {
@@ -248,7 +252,13 @@ static void on_index(struct read_index *reads, struct read_index_view view, uint
         return;
     read->from = from;
     read->id = id;
-    confirm_by_lease(reads, view, read);
+    member_set unconfirmed = view.my->everybody & ~view.my->self & ~peer_bit(asker);
+    if (!message->confirms || !view.ready || local_phase1(view.my, unconfirmed)) {
+        confirm_by_lease(reads, view, read);
+        return;
+    }
+    read->slot = max_u64(view.slot, reads->exposed_upto);
+    read_answer(reads, view, read, fx);
 }
 
 /* --- The follower ---------------------------------------------------------------------------- */
@@ -286,15 +296,17 @@ static void ask_leader(struct read_index_view view, struct pending_read *read, s
 void read_index_on_message(struct read_index *reads, struct read_index_view view, struct peer *from,
                            const struct read_index_message *message, struct effects *fx)
 {
+    reads->lease.length_ns = view.my->lease_ns;
     switch (message->kind) {
     case READ_ROUND:
+        peer_asks_for_lease(view.my, from, message->lease);
         on_round(reads, view, from->node, message, fx);
         break;
     case READ_ACK:
         on_ack(reads, view, from, message, fx);
         break;
     case READ_INDEX:
-        on_index(reads, view, from->node, message->id, fx);
+        on_index(reads, view, from, message, fx);
         break;
     case READ_INDEX_OK:
         on_index_ok(reads, message, fx);
@@ -363,6 +375,7 @@ uint32_t read_index_rounds(uint64_t round_trip_ns)
 
 void read_index_pump(struct read_index *reads, struct read_index_view view, struct effects *fx)
 {
+    reads->lease.length_ns = view.my->lease_ns;
     local_reads_pump(reads, view, fx);
     if (view.my->config.local_reads)
         answer_by_follower_lease(reads, view.slot, fx);

@@ -6,8 +6,10 @@
  * is confirmed when every phase 1 quorum includes a member that said yes, because no other leader
  * can then have taken over. A round is sent after the reads that it confirms were registered, and
  * its number is never reused. Reads that arrive while rounds are in flight share the next one.
- * Followers ask their leader for a slot. A leader with a lease (read_lease.h) needs no round, and a
- * follower with a follower lease (quorum_lease.h) need not ask.
+ * Followers ask their leader for a slot. Such a request is sent after its read arrived, so it
+ * counts as that follower's yes. If that confirms the leader, as among three members, it needs no
+ * round. A leader with a lease (read_lease.h) needs no round, and a follower with a follower lease
+ * (quorum_lease.h) need not ask.
  *
  * In Fast Paxos, in Mencius and with direct acknowledgements, other members may learn a slot before
  * the leader does, so a write may be complete that the leader has not delivered. Such slots are
@@ -36,6 +38,7 @@ struct read_index_message {
     uint64_t id;
     uint64_t slot;
     uint64_t lease;
+    bool confirms;  /* of a received READ_INDEX: see read_index_on_message */
     uint64_t until; /* drop the message once the clock reaches this */
 };
 
@@ -96,7 +99,8 @@ void read_index_start(struct read_index *reads, const struct local *my, uint64_t
 void read_index_ask(struct read_index *reads, struct read_index_view view, uint64_t token,
                     struct effects *fx);
 /* The engine must pass on a READ_ROUND only if it follows the sender, and a READ_ACK only if it is
- * for the current ballot. */
+ * for the current ballot. A READ_INDEX `confirms` only if it is for the current ballot, and has the
+ * flag that its sender sets while it may vote. */
 void read_index_on_message(struct read_index *reads, struct read_index_view view, struct peer *from,
                            const struct read_index_message *message, struct effects *fx);
 /* Leader: from now on, other members may learn first that this slot is chosen. */

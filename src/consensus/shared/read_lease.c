@@ -55,11 +55,11 @@ uint64_t read_lease_ask(struct read_lease *lease, uint64_t now, uint16_t self)
     return read_lease_grant(lease, now, self, lease->length_ns);
 }
 
-void read_lease_hold(struct read_lease *lease, uint64_t sent)
+void read_lease_hold(struct read_lease *lease, uint64_t sent, uint64_t length_ns)
 {
-    uint64_t less = read_lease_margin(lease, lease->length_ns);
-    if (less < lease->length_ns && lease->held_until < sent + lease->length_ns - less)
-        lease->held_until = sent + lease->length_ns - less;
+    uint64_t less = read_lease_margin(lease, length_ns);
+    if (less < length_ns && lease->held_until < sent + length_ns - less)
+        lease->held_until = sent + length_ns - less;
 }
 
 uint64_t read_lease_use(struct read_lease *lease, uint64_t now)

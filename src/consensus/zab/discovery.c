@@ -86,8 +86,9 @@ static void on_looking(struct zab *z, const struct zab_message *m, struct effect
         return;
     bool asks = e->phase == PHASE_PRE_CANDIDATE;
     struct zab_summary theirs = zab_summary_of(&m->header);
-    bool better = more_recent(own_summary(z), theirs) ||
-                  (asks && z->my.config.self > node && !more_recent(theirs, own_summary(z)));
+    bool better =
+        more_recent(own_summary(z), theirs) ||
+        (asks && !election_prefers(&z->my, m->from) && !more_recent(theirs, own_summary(z)));
     if (better && local_suffice(&z->my, peers_connected(&z->my))) {
         if (asks)
             ask(z, node, fx); /* it may still have had a leader when it was asked */

@@ -46,7 +46,10 @@ static void send_read(const struct local *my, uint16_t to, const struct read_ind
                       struct effects *fx)
 {
     struct zab_header header = {.kind = (uint8_t)(ZAB_READ + read->kind), .read = *read};
-    zab_send((const struct zab *)my, to, header, fx);
+    const struct zab *z = (const void *)my;
+    if (read->kind == READ_INDEX && term_log_may_vote(&z->history))
+        header.flags = ZAB_FLAG_HEARS_YOU;
+    zab_send(z, to, header, fx);
 }
 
 static struct read_index_view view_of(const struct zab *z)
@@ -96,6 +99,8 @@ static void on_message(void *engine, const struct input *input, struct effects *
     bool votes = term_log_may_vote(&z->history);
     if (m.header.kind >= ZAB_READ) {
         enum read_kind kind = m.header.read.kind = (enum read_kind)(m.header.kind - ZAB_READ);
+        m.header.read.confirms =
+            m.header.epoch == z->accepted_epoch && (m.header.flags & ZAB_FLAG_HEARS_YOU) != 0;
         if ((kind != READ_ROUND || (followed && votes)) &&
             (kind != READ_ACK || m.header.epoch == z->accepted_epoch))
             read_index_on_message(&z->reads, view_of(z), m.from, &m.header.read, fx);

@@ -38,7 +38,7 @@ enum zab_kind {
 
 enum {
     ZAB_FLAG_LEADING = 1,   /* on every message from the epoch's leader */
-    ZAB_FLAG_HEARS_YOU = 2, /* PING: your messages reach me, and I have a vote */
+    ZAB_FLAG_HEARS_YOU = 2, /* PING, READ_INDEX: your messages reach me, and I have a vote */
     ZAB_FLAG_ANSWER = 4,    /* PING: send an ACK. HISTORY: request the next page */
     ZAB_FLAG_JUMP = 8,      /* record HARD: the history restarts after its slot */
     ZAB_FLAG_TRUNC = 16,    /* record HARD: the history ends at its slot */

@@ -19,7 +19,8 @@ const struct replica_status *front_status(struct front *front)
 bool front_leaderless(struct front *front)
 {
     const struct replica_status *status = front_status(front);
-    return status->leader == 0 && status->leaderless_ns > front->config.leaderless_ns_max;
+    return status->leader == 0 && status->leaderless_ns > max_u64(front->config.leaderless_ns_max,
+                                                                  3 * status->election_ns);
 }
 
 bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind kind)

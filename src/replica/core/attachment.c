@@ -31,7 +31,7 @@ uint16_t replica_node(const struct replica *r)
 
 uint64_t replica_election_timeout(const struct replica *r)
 {
-    return r->config.election_ns;
+    return r->election_ns;
 }
 
 uint64_t replica_request_timeout(const struct replica *r)

@@ -132,15 +132,29 @@ uint8_t replica_rank(const struct replica *r, uint64_t id)
     return member == NULL ? RANK_DEFAULT : member->rank;
 }
 
-uint16_t members_highest_rank(const struct configuration *configuration, member_set set)
+bool members_nearer(const struct replica *r, uint32_t a, uint32_t b)
 {
-    const struct member *highest = NULL;
+    return r->write_ns[a] != 0 && r->write_ns[a] + NEARER_NS <= r->write_ns[b];
+}
+
+static bool is_preferred(const struct replica *r, const struct member *a, const struct member *b)
+{
+    int indexes[] = {members_index(r, a->node), members_index(r, b->node)};
+    if (a->rank != b->rank || indexes[0] < 0 || indexes[1] < 0)
+        return a->rank > b->rank;
+    return members_nearer(r, (uint32_t)indexes[0], (uint32_t)indexes[1]);
+}
+
+uint16_t members_preferred(const struct replica *r, const struct configuration *configuration,
+                           member_set set)
+{
+    const struct member *best = NULL;
     for (uint32_t i = 0; i < configuration->count; i++) {
         const struct member *member = &configuration->members[i];
-        if ((set >> i & 1) != 0 && (highest == NULL || member->rank > highest->rank))
-            highest = member;
+        if ((set >> i & 1) != 0 && (best == NULL || is_preferred(r, member, best)))
+            best = member;
     }
-    return highest == NULL ? NODE_NONE : highest->node;
+    return best != NULL ? best->node : NODE_NONE;
 }
 
 struct command_member *replica_members(struct replica *r, struct arena *arena, uint32_t *ret_count)

@@ -11,7 +11,7 @@
 /* The unit of all times here. A short election timeout does not make disks or machines faster. */
 static inline uint64_t health_period(const struct replica *r)
 {
-    return max_u64(r->config.election_ns, SECOND);
+    return max_u64(r->election_ns, SECOND);
 }
 
 /* --- probes.c: what each member measures and tells the others --------------------------------- */
@@ -26,6 +26,11 @@ struct probe {
     member_set outdone; /* its judgement */
     member_set fast;    /* the links from these have passed a trial of their bandwidth */
     uint64_t delay_ns[MEMBERS_MAX]; /* by which each round trip exceeds the usual one */
+    /* The rest is zero in the probes of 0.6. */
+    uint64_t usual_ns[MEMBERS_MAX]; /* the usual round trips; 0: unknown */
+    uint64_t lease_ns;              /* read_leases_recorded, but at least 1 microsecond */
+    uint16_t successor;             /* to which it is transferring the leadership, */
+    bool requested;                 /* because of an operator, or else because of the distance */
 };
 
 void probes_init(struct replica *r);
@@ -33,6 +38,8 @@ void probes_init(struct replica *r);
 bool probes_measure(struct replica *r, uint64_t now);
 /* Sends this member's probe to all peers. */
 void probes_send(struct replica *r, member_set outdone);
+/* Sends the last probe again at once. It and those of the next periods name the successor. */
+void probes_announce(struct replica *r, uint16_t successor, bool requested);
 /* MESSAGE_REPORT with a payload, from the member at this index. */
 void probes_on_message(struct replica *r, int index, const struct message *message,
                        struct bytes payload);
@@ -56,6 +63,13 @@ uint64_t probes_disk_wait(const struct replica *r);
 /* Forgets the peers, whose indexes have changed. */
 void probes_reset(struct replica *r);
 uint64_t probes_wake(const struct replica *r);
+
+/* --- distance.c: what follows from the usual round trips -------------------------------------- */
+
+/* Publishes the timers and the preferred leaders. Call it after each round. */
+void distance_publish(struct replica *r, uint64_t now);
+/* Publishes r->voters_lease_ns. */
+void distance_publish_leases(struct replica *r);
 
 /* --- judge.c: which members are outdone ------------------------------------------------------- */
 

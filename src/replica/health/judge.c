@@ -66,6 +66,7 @@ void health_on_reconfigured(struct replica *r)
     bool same = configuration->count == r->previous.count;
     for (uint32_t i = 0; same && i < configuration->count; i++)
         same = configuration->members[i].node == r->previous.members[i].node;
+    r->voters_lease_ns = r->config.lease_max_ns; /* there may be other voters */
     if (same)
         return;
     struct health before = *r->health;
@@ -76,7 +77,8 @@ void health_on_reconfigured(struct replica *r)
             r->health->of[i] = before.of[index];
     }
     probes_reset(r);
-    r->sick = r->slow_disks = 0;
+    r->sick = r->slow_disks = r->better = r->worse = 0;
+    memset(r->write_ns, 0, sizeof r->write_ns);
 }
 
 void health_on_slow_apply(struct replica *r, uint64_t ns)
@@ -323,7 +325,7 @@ static void judge(struct replica *r, const struct survey *s, uint32_t index, uin
 static void note_disk(struct replica *r, uint32_t index, uint64_t now)
 {
     struct record *record = &r->health->of[index];
-    if (disk_wait(r, index) >= r->config.election_ns / 4)
+    if (disk_wait(r, index) >= r->election_ns / 4)
         record->slow_disk_until = now + SLOW_DISK * health_period(r);
     r->slow_disks |= (member_set)(now < record->slow_disk_until) << index;
 }
@@ -331,8 +333,11 @@ static void note_disk(struct replica *r, uint32_t index, uint64_t now)
 bool health_tick(struct replica *r, uint64_t now)
 {
     struct survey survey;
+    if (!voter_is_intact(r))
+        distance_publish_leases(r);
     if (!probes_measure(r, now))
         return false;
+    distance_publish(r, now);
     survey_take(r, now, &survey);
     r->sick = r->slow_disks = r->health->outdone = r->health->better = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {

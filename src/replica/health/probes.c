@@ -13,7 +13,7 @@
 
 #include "replica/recovery/recovery.h"
 
-#define PROBE_SIZE_MAX (40 + 16 * MEMBERS_MAX) /* without padding */
+#define PROBE_SIZE_MAX (56 + 24 * MEMBERS_MAX) /* without padding */
 #define TRIAL_BYTES_MIN 8192
 #define TRIAL_BYTES_MAX 65536
 #define TRIAL_PAUSE 4 /* periods; four times as many after a failure */
@@ -66,6 +66,9 @@ struct probes {
     /* A bit for each of the last rounds: it began late, and load was not the reason. */
     uint16_t late;
     bool starved;
+    uint16_t successor; /* see probes_announce */
+    bool requested;
+    uint64_t announced_until;
     struct probed_peer peers[MEMBERS_MAX];
     struct probe of[MEMBERS_MAX];
 };
@@ -169,6 +172,7 @@ static uint64_t measure_link(struct replica *r, const struct engine_peer *seen, 
     /* If other bytes arrive and no probe does, the next probe is waiting behind them. */
     uint64_t due = peer->arrived_ns + 2 * period / PROBES_PER_PERIOD;
     own->delay_ns[index] = probed ? max_u64(peer->delay_ns, max_u64(heard, due) - due) : 0;
+    own->usual_ns[index] = peer->usual_ns;
     own->fast |= (member_set)(now < peer->fast_until) << index;
     uint64_t before = peer->bytes;
     peer->bytes = link.bytes_sent + link.bytes_received;
@@ -221,9 +225,10 @@ static uint64_t farthest_voter(const struct replica *r)
  * comes before that of a distant voter would. */
 static void measure_round_trip(const struct replica *r, struct probed_peer *peer, uint64_t sample)
 {
-    uint64_t period = health_period(r);
+    uint64_t period = max_u64(r->config.election_ns, SECOND);
+    uint64_t most = max_u64(period / 4, r->config.adaptive ? r->config.election_ns * 4 / 5 : 0);
     uint64_t risen = peer->usual_ns != 0 ? peer->usual_ns + period / USUAL_RISE_DIVISOR : sample;
-    peer->usual_ns = min_u64(min_u64(sample, risen), period / 4) | 1;
+    peer->usual_ns = min_u64(min_u64(sample, risen), most) | 1;
     peer->delay_ns = sample - min_u64(sample, max_u64(2 * peer->usual_ns, farthest_voter(r)));
 }
 
@@ -249,6 +254,12 @@ static struct blob *encode(const struct replica *r, const struct probe *own, uin
                             (own->fast >> i & 1) * FLAG_FAST);
         buffer_varint(&out, own->delay_ns[i] / 1000);
     }
+    for (uint32_t i = 0; i < configuration->count; i++)
+        buffer_varint(&out, (own->usual_ns[i] + 999) / 1000);
+    buffer_varint(&out, max_u64((read_leases_recorded(r) + 999) / 1000, 1));
+    buffer_u16(&out,
+               replica_now(r) < r->probes->announced_until ? r->probes->successor : NODE_NONE);
+    buffer_u8(&out, r->probes->requested);
     memset(buffer_extend(&out, padding), 0, padding);
     ensure(!out.failed);
     return blob_end(&out);
@@ -308,9 +319,34 @@ void probes_send(struct replica *r, member_set outdone)
     blob_drop(trial);
 }
 
+void probes_announce(struct replica *r, uint16_t successor, bool requested)
+{
+    r->probes->successor = successor;
+    r->probes->requested = requested;
+    r->probes->announced_until = replica_now(r) + health_period(r);
+    probes_send(r, probes_of(r, (uint32_t)members_index(r, r->self))->outdone);
+}
+
 static uint64_t read_microseconds(struct reader *in)
 {
     return min_u64(read_varint(in), DELAY_US_MAX) * 1000;
+}
+
+/* 0.6 sends nothing or padding in this place. `list` reads the sender's list of members again. */
+static void decode_distances(const struct replica *r, struct reader in, struct reader list,
+                             struct probe *probe)
+{
+    for (uint32_t count = read_u8(&list); count > 0; count--) {
+        int index = members_index(r, read_u16(&list));
+        uint64_t usual = read_microseconds(&in);
+        (void)read_u8(&list);
+        (void)read_varint(&list);
+        if (index >= 0)
+            probe->usual_ns[index] = usual;
+    }
+    probe->lease_ns = read_microseconds(&in);
+    probe->successor = read_u16(&in);
+    probe->requested = read_u8(&in) != 0;
 }
 
 /* Members that the sender does not list are unknown to it, and so unheard. */
@@ -323,6 +359,7 @@ static bool decode(const struct replica *r, struct bytes payload, struct probe *
     ret_probe->period_ns = read_microseconds(&in);
     ret_probe->disk_wait_ns = read_microseconds(&in);
     *ret_limit_ns = read_microseconds(&in);
+    const struct reader list = in;
     for (uint32_t count = read_u8(&in); count > 0 && !in.failed; count--) {
         int index = members_index(r, read_u16(&in));
         uint8_t flags = read_u8(&in);
@@ -334,6 +371,8 @@ static bool decode(const struct replica *r, struct bytes payload, struct probe *
         ret_probe->fast |= (member_set)((flags & FLAG_FAST) != 0) << index;
         ret_probe->delay_ns[index] = delay;
     }
+    if (!in.failed)
+        decode_distances(r, in, list, ret_probe);
     return !in.failed;
 }
 

@@ -51,6 +51,7 @@ void host_create_engine(struct replica *r)
                                    .tail_slots = 256,
                                    .tail_bytes = 1024 * 1024,
                                    .lease_ns = c->lease_ns,
+                                   .lease_max_ns = c->lease_max_ns,
                                    .lease_drift = LEASE_DRIFT,
                                    .lease_reads = c->lease_reads,
                                    .local_reads = c->local_reads,

@@ -11,7 +11,6 @@
 #include "replica/recovery/recovery.h"
 #include "replica/storage/storage.h"
 
-#define REQUEST_TIMEOUT_NS (5 * SECOND) /* plus two election timeouts, as etcd's clients expect */
 #define SEGMENT_BYTES_DEFAULT (UINT64_C(16) * 1024 * 1024)
 
 /* --- The journal's events -------------------------------------------------------------------- */
@@ -190,6 +189,9 @@ static enum status open_once(const struct replica_config *config, struct scan_sk
     r->effects = mem_zero(config->mem, sizeof *r->effects);
     effects_init(r->effects, (struct lsn){0});
     r->request_timeout_ns = REQUEST_TIMEOUT_NS + 2 * config->election_ns;
+    r->election_ns = config->election_ns;
+    r->lease_ns = config->lease_ns;
+    r->voters_lease_ns = config->lease_max_ns;
     r->snapshot_config = (struct snapshot_config){
         .world = r->world, .mem = r->mem, .cluster = config->identity->cluster};
     r->booting = true;
@@ -322,7 +324,7 @@ void replica_stop(struct replica *r, void *owner, void (*stopped)(void *owner))
         return;
     }
     /* The transfer begins only when the leader's read lease has expired. */
-    r->loop->stop_deadline = replica_now(r) + r->config.lease_ns + r->config.election_ns;
+    r->loop->stop_deadline = replica_now(r) + r->lease_ns + r->election_ns;
     r->loop->stopped = stopped;
     r->stopping = true;
     replica_step(r, (struct input){.kind = INPUT_TRANSFER, .node = handover_successor(r)});

@@ -101,8 +101,7 @@ void replica_diverge(struct replica *r, uint64_t slot)
     replica_log_with(r, LOG_ERROR, DIVERGED_TEXT, ",\"slot\":%" PRIu64, slot);
     r->diverged = true;
     r->loop->armed = replica_now(r);
-    r->loop->retire_ns =
-        r->loop->armed + (replica_coordinator(r) == r->self ? 0 : r->config.election_ns);
+    r->loop->retire_ns = r->loop->armed + (replica_coordinator(r) == r->self ? 0 : r->election_ns);
     r->world->ops->arm(r->world, r->loop->armed);
 }
 
@@ -168,6 +167,10 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .leader_changes = r->loop->counters.leader_changes + engine.counters.leader_changes,
         .elections = r->loop->counters.elections + engine.counters.elections,
         .ballots_burned = r->loop->counters.ballots_burned + engine.counters.ballots_burned,
+        .election_ns = r->election_ns,
+        .lease_ns = r->lease_ns,
+        .lease_reads = r->config.lease_reads,
+        .local_reads = r->config.local_reads,
         .leaderless_ns = led ? 0 : replica_now(r) - r->leaderless_since,
         .disk_wait_ns = probes_disk_wait(r),
         .slow_ns = health_delay(r, r->self),

@@ -262,6 +262,10 @@ void replica_step(struct replica *r, struct input input)
     input.slow = slow_take_pending(r);
     input.sick = r->sick;
     input.slow_disks = r->slow_disks;
+    input.better = r->better;
+    input.worse = r->worse;
+    input.election_ns = r->election_ns;
+    input.lease_ns = r->lease_ns;
     if (!r->booting)
         fx->lsn_last.value = journal_last(r->journal);
     if (r->observer.on_input != NULL)

@@ -366,7 +366,7 @@ static void give_votes(struct replica *r, uint64_t now)
 {
     struct changes *v = r->changes;
     /* If all voters answer, the handshakes restore a vote sooner and without a reconfiguration. */
-    uint64_t patience = 2 * r->config.election_ns;
+    uint64_t patience = 2 * r->election_ns;
     const struct era *era = machine_era(r->machine);
     member_set voters = configuration_voters(&era->configuration);
     bool lost = false;
@@ -380,7 +380,7 @@ static void give_votes(struct replica *r, uint64_t now)
         lost |= returns;
         if ((returns && v->lost_ns != 0 && now - v->lost_ns >= patience) ||
             (member->awaits && draft_promote(r, &next, i) == REFUSAL_NONE)) {
-            v->propose_ns = now + r->config.election_ns;
+            v->propose_ns = now + r->election_ns;
             v->lost_ns = 0;
             reconfigure_propose(r, &next);
             return;
@@ -405,7 +405,7 @@ static void ask_for_rank(struct replica *r, uint64_t now)
     r->changes->wants_rank = next.configuration.members[index].rank != r->config.rank;
     if (!r->changes->wants_rank)
         return;
-    handover_pause_rank(r, now + r->config.election_ns);
+    handover_pause_rank(r, now + r->election_ns);
     next.configuration.members[index].rank = r->config.rank;
     reconfigure_propose(r, &next);
 }

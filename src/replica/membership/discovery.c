@@ -370,7 +370,7 @@ void discovery_tick(struct replica *r, uint64_t now)
         d->stranded_ns = 0;
     else if (d->stranded_ns == 0)
         d->stranded_ns = now;
-    bool overdue = d->stranded_ns != 0 && now - d->stranded_ns >= r->config.election_ns;
+    bool overdue = d->stranded_ns != 0 && now - d->stranded_ns >= r->election_ns;
     /* A removed member may have been added again, and must find that out before it exits. A new
      * one must find that out before it bootstraps. */
     if (!overdue && !discovery_called(r) && !members_removed(r, r->self) && !voter_is_new(r))

@@ -1,7 +1,7 @@
-/* Leadership transfer: on request, at shutdown, by rank, or because the leader is sick, that is,
- * much slower than another voter (health/judge.c). Engines elect any member with a sufficient
- * log. The leader then transfers to a member of higher rank that has kept up for a while. A
- * leader of rank 0, a witness, transfers as soon as another can lead.
+/* Leadership transfer: on request, at shutdown, by rank, by distance, or because the leader is
+ * sick, that is, much slower than another voter (health/judge.c). Engines elect any member with a
+ * sufficient log. The leader then transfers to a member of higher rank that has kept up for a
+ * while. A leader of rank 0, a witness, transfers as soon as another can lead.
  *
  * Invariant: only the engine's own transfers and elections are used, so none of this affects
  * what is chosen, and read leases hold. */
@@ -17,6 +17,11 @@
 #define IGNORED 3  /* how long sick members are ignored at most, beyond a read lease */
 #define RETRY 2    /* until a sick leader is tried again; it doubles with each failure */
 #define RETRY_DOUBLINGS_MAX 5
+/* A leader moves to a nearer member if writes would be this much faster, in time and in percent. */
+#define GAIN_NS (10 * MILLISECOND)
+#define GAIN_PERCENT 20
+#define GAIN_LASTS_NS (60 * SECOND)
+#define MOVES_APART_NS (600 * SECOND)
 
 /* A transfer by rank, until its target has led for KEPT_UP. */
 struct attempt {
@@ -38,6 +43,10 @@ struct handover {
     uint64_t retry_ns;  /* of the next one */
     member_set ignored; /* their engine messages are dropped */
     uint64_t ignored_until;
+    uint64_t gain_ns;      /* since when another member would have been much faster; 0: it is not */
+    uint64_t stays_until;  /* no move by distance before, because some member has made one */
+    uint64_t chosen_until; /* an operator is moving the leadership to this member */
+    bool chosen;           /* and it has led since */
 };
 
 void handover_init(struct replica *r)
@@ -74,10 +83,10 @@ static bool is_witness(const struct replica *r, uint16_t node)
 static uint16_t best_of(const struct replica *r, member_set set)
 {
     const struct configuration *configuration = &r->era.configuration;
-    uint16_t best = members_highest_rank(configuration, set & ~health_suspects(r));
+    uint16_t best = members_preferred(r, configuration, set & ~health_suspects(r));
     if (best == NODE_NONE || is_witness(r, best))
-        best = members_highest_rank(configuration, set & ~health_outdone(r));
-    return best != NODE_NONE ? best : members_highest_rank(configuration, set);
+        best = members_preferred(r, configuration, set & ~health_outdone(r));
+    return best != NODE_NONE ? best : members_preferred(r, configuration, set);
 }
 
 uint16_t handover_successor(const struct replica *r)
@@ -88,13 +97,16 @@ uint16_t handover_successor(const struct replica *r)
     if ((set & health_suspects(r)) != 0)
         return highest;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
-        if ((set >> i & 1) != 0 && members[i].rank < members[members_index(r, highest)].rank)
+        if ((set >> i & 1) == 0)
+            continue;
+        uint32_t best = (uint32_t)members_index(r, highest);
+        if (members[i].rank < members[best].rank || members_nearer(r, best, i))
             return highest;
     }
-    return NODE_NONE; /* equal ranks: the engine knows which log is longest */
+    return NODE_NONE; /* equal ranks and distances: the engine knows which log is longest */
 }
 
-/* --- By rank --------------------------------------------------------------------------------- */
+/* --- By rank and distance -------------------------------------------------------------------- */
 
 bool handover_rank_paused(const struct replica *r, uint64_t now)
 {
@@ -112,14 +124,14 @@ static bool recently_failed(const struct replica *r, uint32_t index, uint64_t no
 {
     const struct attempt *attempt = &r->handover->attempts[index];
     return attempt->node == r->era.configuration.members[index].node &&
-           now - attempt->since_ns < AGAIN * r->config.election_ns;
+           now - attempt->since_ns < AGAIN * r->election_ns;
 }
 
 static member_set members_kept_up(struct replica *r, uint64_t now)
 {
     struct handover *h = r->handover;
     uint8_t own = r->era.configuration.members[members_index(r, r->self)].rank;
-    uint64_t patience = own == 0 ? 0 : KEPT_UP * r->config.election_ns;
+    uint64_t patience = own == 0 ? 0 : KEPT_UP * r->election_ns;
     member_set set = targets(r);
     member_set kept = 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
@@ -128,11 +140,41 @@ static member_set members_kept_up(struct replica *r, uint64_t now)
             h->since_ns[i] = 0;
         else if (h->since_ns[i] == 0)
             h->since_ns[i] = now;
-        if (h->since_ns[i] != 0 && member->rank > own && now - h->since_ns[i] >= patience &&
+        if (h->since_ns[i] != 0 && member->rank >= own && now - h->since_ns[i] >= patience &&
             !recently_failed(r, i, now))
             kept |= (member_set)1 << i;
     }
     return kept;
+}
+
+/* Under Mencius, writes do not go through the leader. */
+static bool is_worth_a_move(struct replica *r, uint32_t index, uint64_t now)
+{
+    struct handover *h = r->handover;
+    uint64_t own = r->write_ns[members_index(r, r->self)];
+    uint64_t gain = r->write_ns[index] != 0 ? own - min_u64(own, r->write_ns[index]) : 0;
+    if (gain < max_u64(GAIN_NS, own / 100 * GAIN_PERCENT) || h->chosen || r->ops->owner != NULL)
+        h->gain_ns = 0;
+    else if (h->gain_ns == 0)
+        h->gain_ns = now;
+    return h->gain_ns != 0 && now - h->gain_ns >= GAIN_LASTS_NS && now >= h->stays_until;
+}
+
+/* A leader names its successor in its probes. */
+static void note_moves(struct replica *r, uint64_t now)
+{
+    struct handover *h = r->handover;
+    for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        const struct probe *probe = probes_of(r, i);
+        if (!probe->current || probe->successor == NODE_NONE)
+            continue;
+        if (!probe->requested)
+            h->stays_until = now + MOVES_APART_NS;
+        else if (probe->successor == r->self)
+            h->chosen_until = now + r->lease_ns + 3 * r->election_ns;
+    }
+    if (r->leader != NODE_NONE)
+        h->chosen = r->leader == r->self && (h->chosen || now < h->chosen_until);
 }
 
 static bool lead_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
@@ -140,13 +182,22 @@ static bool lead_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
     struct handover *h = r->handover;
     member_set unfit = is_witness(r, r->self) ? health_nearly_outdone(r) : health_suspects(r);
     member_set kept = members_kept_up(r, now) & ~unfit;
-    if (kept == 0 || now < h->rank_ns || !list_empty(&r->handover->asked))
+    const struct member *members = r->era.configuration.members;
+    uint16_t node = kept != 0 ? members_preferred(r, &r->era.configuration, kept) : r->self;
+    uint32_t index = (uint32_t)members_index(r, node);
+    bool higher = members[index].rank > members[members_index(r, r->self)].rank;
+    if ((!higher && !is_worth_a_move(r, index, now)) || now < h->rank_ns || !list_empty(&h->asked))
         return false;
-    h->rank_ns = now + 2 * r->config.election_ns; /* the transfer may take that long */
-    uint16_t node = members_highest_rank(&r->era.configuration, kept);
-    h->attempts[members_index(r, node)] = (struct attempt){node, now};
-    members_log(r, LOG_INFO, "transferring leadership to a member that has a higher rank",
-                (member_set)1 << members_index(r, node));
+    h->rank_ns = now + 2 * r->election_ns; /* the transfer may take that long */
+    h->attempts[index] = (struct attempt){node, now};
+    members_log(r, LOG_INFO,
+                higher ? "transferring leadership to a member that has a higher rank"
+                       : "transferring leadership to a member that is nearer to the others",
+                (member_set)1 << index);
+    if (!higher) {
+        h->stays_until = now + MOVES_APART_NS;
+        probes_announce(r, node, false);
+    }
     *ret_node = node;
     return true;
 }
@@ -160,11 +211,13 @@ void handover_on_reconfigured(struct replica *r)
 bool handover_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     struct handover *h = r->handover;
+    note_moves(r, now);
     if (r->role == ROLE_LEADER)
         return lead_by_rank(r, now, ret_node);
+    h->gain_ns = 0;
     memset(h->since_ns, 0, sizeof h->since_ns); /* peers are observed afresh in each leadership */
     int index = members_index(r, r->leader);
-    if (index >= 0 && now - h->attempts[index].since_ns >= KEPT_UP * r->config.election_ns)
+    if (index >= 0 && now - h->attempts[index].since_ns >= KEPT_UP * r->election_ns)
         h->attempts[index].node = NODE_NONE; /* the transfer has lasted */
     return false;
 }
@@ -177,7 +230,7 @@ static bool try_now(struct replica *r, uint64_t now, uint64_t duration)
     struct handover *h = r->handover;
     if (now < h->retry_ns)
         return false;
-    h->retry_ns = now + duration + (RETRY * r->config.election_ns << h->tries);
+    h->retry_ns = now + duration + (RETRY * r->election_ns << h->tries);
     h->tries += h->tries < RETRY_DOUBLINGS_MAX;
     return true;
 }
@@ -197,7 +250,7 @@ static bool resign(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     member_set better = health_better(r) & targets(r);
     if (better == 0 || is_needed(r) || !list_empty(&r->handover->asked) ||
-        !try_now(r, now, r->config.lease_ns))
+        !try_now(r, now, r->lease_ns))
         return false;
     *ret_node = best_of(r, better);
     members_log(r, LOG_WARN,
@@ -224,13 +277,13 @@ bool handover_by_health(struct replica *r, uint64_t now, uint16_t *ret_node)
 member_set handover_begin_ignoring(struct replica *r, uint64_t now)
 {
     struct handover *h = r->handover;
-    uint64_t duration = IGNORED * r->config.election_ns + r->config.lease_ns;
+    uint64_t duration = IGNORED * r->election_ns + r->lease_ns;
     member_set self = (member_set)1 << members_index(r, r->self);
     member_set accused = r->leader == NODE_NONE ? r->sick : 0;
     if (health_leader_overdue(r))
         accused = (member_set)1 << members_index(r, r->leader);
     /* A leader that only reaches fewer members may have been outdone before its election. */
-    if (now < h->leader_ns + RETRY * r->config.election_ns + r->config.lease_ns)
+    if (now < h->leader_ns + RETRY * r->election_ns + r->lease_ns)
         accused &= r->sick;
     member_set condemned = voter_can_vote(r) ? health_confirm(r, accused & ~self) : 0;
     h->ignored = now < h->ignored_until ? health_confirm(r, h->ignored) : 0;
@@ -266,7 +319,8 @@ bool handover_by_request(struct replica *r, uint64_t now, uint16_t *ret_node)
     } else if (now >= request->deadline) {
         request_finish(request, STATUS_TIMEOUT, NULL);
     } else if (r->role == ROLE_LEADER && now >= r->handover->again_ns) {
-        r->handover->again_ns = now + 2 * r->config.election_ns;
+        r->handover->again_ns = now + 2 * r->election_ns;
+        probes_announce(r, r->handover->node, true);
         *ret_node = r->handover->node;
         return true;
     }
@@ -295,6 +349,7 @@ void replica_transfer(struct replica *r, struct request *request, uint64_t membe
     else if (!list_empty(&r->handover->asked))
         status = STATUS_BUSY;
     if (status != STATUS_OK || to->node == r->self) {
+        r->handover->chosen |= status == STATUS_OK;
         request_finish(request, status, NULL);
         return;
     }

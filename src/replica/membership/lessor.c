@@ -49,7 +49,7 @@ void lessor_claim(struct replica *r)
         return;
     l->claimed = max_u64(r->ballot.round, r->lessor_round + 1);
     l->claimed_era = r->era.number;
-    l->claim_ns = replica_now(r) + r->config.election_ns;
+    l->claim_ns = replica_now(r) + r->election_ns;
     struct command command = {
         .kind = COMMAND_LESSOR,
         .lessor = {.node = r->self, .round = l->claimed, .era = l->claimed_era}};
@@ -71,7 +71,7 @@ static bool vacant(const struct replica *r)
 void lessor_tick(struct replica *r, uint64_t now)
 {
     if (replica_is_lessor(r) || !replica_proposes(r) ||
-        !time_for(&r->lessor->claim_ns, now, r->config.election_ns))
+        !time_for(&r->lessor->claim_ns, now, r->election_ns))
         return;
     if (r->role == ROLE_LEADER || (r->leader == NODE_NONE && vacant(r)))
         lessor_claim(r);

@@ -32,6 +32,7 @@ struct batch {
     uint64_t opened_ns; /* when its first command came */
     uint64_t sent_ns;   /* last time */
     bool sent;          /* false: to be sent, or sent again */
+    bool extra;         /* see BATCHES_EXTRA_MAX */
     uint32_t count;
     uint32_t writes;
 };
@@ -89,6 +90,7 @@ static void batch_free(struct replica *r, struct batch *batch)
     ensure(r->proposals.backlog_bytes >= batch->weight);
     list_remove(&batch->link);
     r->proposals.batches_count--;
+    r->proposals.extra_count -= batch->extra;
     r->proposals.backlog_bytes -= batch->weight;
     blob_drop(batch->entry);
     mem_free(r->mem, batch, sizeof *batch);
@@ -333,8 +335,9 @@ enum status proposals_add(struct replica *r, struct request *const *requests,
     struct proposals *p = &r->proposals;
     struct write_summary summary = summarize(r, commands, count, large);
     /* With a ninth batch closed, the open one is kept for the writes that bypass the queues. */
-    bool waits = !queues_idle(&p->queues) || p->batches_count > BATCHES_INFLIGHT_MAX ||
-                 (p->batches_count == BATCHES_INFLIGHT_MAX && open_is_full(p, &summary));
+    uint32_t closed = p->batches_count - p->extra_count;
+    bool waits = !queues_idle(&p->queues) || closed > BATCHES_INFLIGHT_MAX ||
+                 (closed == BATCHES_INFLIGHT_MAX && open_is_full(p, &summary));
     if (waits && !bypasses_queues(p, requests[0]->sender, commands, count))
         return queue_add(r, requests, commands, &summary);
     if (waits && requests[0]->sender.connection != 0)
@@ -387,8 +390,11 @@ static bool batches_pile_up(const struct proposals *p)
 {
     uint64_t bytes = p->open_copies + p->open_saved;
     const struct list *at = p->batches.next;
-    for (uint32_t i = 0; i <= BATCHES_INFLIGHT_MAX && at != &p->batches; i++, at = at->next)
-        bytes += container_of(at, struct batch, link)->weight;
+    for (uint32_t i = 0; i <= BATCHES_INFLIGHT_MAX && at != &p->batches; at = at->next) {
+        const struct batch *batch = container_of(at, struct batch, link);
+        bytes += batch->weight;
+        i += !batch->extra;
+    }
     return bytes < p->backlog_bytes;
 }
 
@@ -453,13 +459,29 @@ static bool forwarded_is_new(const struct replica *r, const struct batch_header 
     return header->sequence > machine_session(r->machine, header->origin, header->incarnation);
 }
 
+/* Over a long round trip, even a light load fills the pipeline. False if the open batch must wait.
+ */
+static bool close_extra_batch(struct replica *r)
+{
+    struct proposals *p = &r->proposals;
+    if (p->extra_count >= min_u64(r->distance_ns / BATCH_EXTRA_EVERY_NS, BATCHES_EXTRA_MAX) ||
+        p->open_count == 0 || p->batches_count - p->extra_count > BATCHES_INFLIGHT_MAX ||
+        !queues_idle(&p->queues) ||
+        blob_begun(&p->open) + p->open_saved + p->open_copies > BATCH_EXTRA_BYTES)
+        return false;
+    close_batch(r);
+    container_of(p->batches.prev, struct batch, link)->extra = true;
+    p->extra_count++;
+    return true;
+}
+
 /* NULL if all are sent, or too many are in flight. */
 static struct batch *first_unsent(struct replica *r)
 {
     uint32_t ahead = 0;
     list_each (at, &r->proposals.batches) {
         struct batch *batch = container_of(at, struct batch, link);
-        if (ahead++ == BATCHES_INFLIGHT_MAX)
+        if (!batch->extra && ahead++ == BATCHES_INFLIGHT_MAX)
             return NULL;
         if (!batch->sent)
             return batch;
@@ -512,8 +534,11 @@ static struct blob *next_own(struct replica *r)
          to = route(r)) {
         struct batch *batch = first_unsent(r);
         if (batch == NULL) {
-            if (p->batches_count >= BATCHES_INFLIGHT_MAX)
-                return NULL;
+            if (p->batches_count - p->extra_count >= BATCHES_INFLIGHT_MAX) {
+                if (!close_extra_batch(r))
+                    return NULL;
+                continue;
+            }
             uint32_t moved = open_fill(r, UINT32_MAX);
             if (p->open_count == 0)
                 return NULL;
@@ -752,15 +777,18 @@ void proposals_check(const struct replica *r)
     uint64_t bytes = p->open_copies + p->open_saved;
     uint32_t position = 0;
     uint32_t sent = 0;
+    uint32_t extra = 0;
     list_each (at, &p->batches) {
         const struct batch *batch = container_of(at, struct batch, link);
         ensure(batch->sequence == sequence + position);
         ensure(!batch->sent || sent == position); /* it has not overtaken an earlier one */
         position++;
         sent += batch->sent;
+        extra += batch->extra;
         bytes += batch->weight;
     }
-    ensure(position == p->batches_count && sent <= BATCHES_INFLIGHT_MAX);
+    ensure(position == p->batches_count && extra == p->extra_count &&
+           sent <= BATCHES_INFLIGHT_MAX + extra);
     ensure(bytes <= p->backlog_bytes); /* no batch escapes the limit */
     ensure(list_empty(&p->forwarded) == (p->forwarded_bytes == 0));
     queues_check(&p->queues);

@@ -28,7 +28,7 @@ struct command reconfigure_command(const struct replica *r, struct era *next,
         ensure_voters_support(r, next->cluster_version);
     next->number++;
     next->round = r->ballot.round;
-    next->first = stays ? r->leader : members_highest_rank(&next->configuration, up);
+    next->first = stays ? r->leader : members_preferred(r, &next->configuration, up);
     return (struct command){.kind = COMMAND_ERA, .era = {.next = next, .joins = joins}};
 }
 

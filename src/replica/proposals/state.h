@@ -7,6 +7,11 @@
 #include "replica/proposals/queues.h"
 
 #define BATCHES_INFLIGHT_MAX 8u
+/* A distant member may have further small batches in flight: one for each part of its round trip.
+ */
+#define BATCHES_EXTRA_MAX 56U
+#define BATCH_EXTRA_EVERY_NS (4 * MILLISECOND)
+#define BATCH_EXTRA_BYTES 16384U
 
 struct proposals {
     uint64_t sequence_next; /* of the open batch */
@@ -22,6 +27,7 @@ struct proposals {
     uint64_t timed_ns;   /* when that batch was opened */
     struct list batches; /* closed and not yet applied here, in sequence order */
     uint32_t batches_count;
+    uint32_t extra_count; /* those of them that do not count against BATCHES_INFLIGHT_MAX */
     uint64_t backlog_bytes;
     size_t entry_max;    /* the limit for an entry with one large write of keys */
     size_t entry_usual;  /* the limit for any other entry */

@@ -78,7 +78,7 @@ bool replica_recent(const struct replica *r)
 void replica_read_recent(struct replica *r, struct request *request)
 {
     uint64_t now = replica_now(r);
-    uint64_t patience = 2 * r->config.election_ns; /* enough to replace a silent leader */
+    uint64_t patience = 2 * r->election_ns; /* enough to replace a silent leader */
     if (replica_readable(r) == STATUS_CATCHING_UP) {
         replica_read(r, request);
         return;
@@ -162,6 +162,7 @@ static void round_serve(struct replica *r, struct read_round *round)
     struct list requests;
     uint64_t took = replica_now(r) - round->asked_ns;
     histogram_add(&r->counts.read_round_ns, SHORT_FIRST_NS, took);
+    r->counts.read_rounds_local += round->until != TIME_NEVER;
     r->counts.read_rounds_slow += took > ROUND_SLOW_NS;
     ensure(round->confirmed && round->slot <= machine_slot(r->machine));
     list_init(&requests);
@@ -281,7 +282,7 @@ void reads_check(const struct replica *r)
         list_each (at, &round->requests) {
             const struct request *request = container_of(at, struct request, link);
             if (request->confirmed == read_confirmed) /* it arrived before the round began */
-                ensure(request->deadline - r->request_timeout_ns <= round->asked_ns);
+                ensure(request->deadline <= round->asked_ns + r->request_timeout_ns);
         }
     }
     if (r->config.staleness_ns != 0 && replica_recent(r))

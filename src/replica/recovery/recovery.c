@@ -40,7 +40,10 @@ struct vote_step recovery_report(struct replica *r, const struct evidence *evide
         replica_log(r, LOG_INFO, step.notice);
     else if (step.effects & VOTE_FORGET)
         log_loss(r, metadata->vote.status == VOTER_INTACT, witness.peer);
+    bool was_lost = voter_is_lost(r) && evidence->kind != EVIDENCE_START;
     metadata->vote = step.vote;
+    if (voter_is_lost(r) && !was_lost)
+        r->voter->lost_ns = replica_now(r) | 1;
     if (step.effects & VOTE_REGAINED)
         incarnations_drop_before(&metadata->incarnations, r->incarnation);
     if (step.effects & VOTE_RENUMBER) {
@@ -121,10 +124,11 @@ struct evidence recovery_reports(const struct replica *r, bool unknown_caller)
     bool incomplete = now < r->voter->listen_ns || /* members that were added get time to call */
                       unknown_caller || r->engine_started || /* it learns a later configuration */
                       (sole && r->config.seeds_count > configuration->count);
-    return (struct evidence){EVIDENCE_REPORTS, .removed = members_removed(r, r->self),
-                             .reports = {configuration, self_index(r), r->handshakes->of,
-                                         history_abandoned(r), machine_slot(r->machine), incomplete,
-                                         .quiet = now < r->voter->quiet_ns}};
+    return (struct evidence){
+        EVIDENCE_REPORTS, .removed = members_removed(r, r->self),
+        .reports = {configuration, self_index(r), r->handshakes->of, history_abandoned(r),
+                    machine_slot(r->machine), incomplete,
+                    .quiet = now < r->voter->quiet_ns || read_leases_unknown(r, now)}};
 }
 
 /* --- Startup and time ------------------------------------------------------------------------ */
@@ -136,7 +140,7 @@ static void honour_old_leases(struct replica *r, uint64_t now, struct ballot bal
 {
     uint64_t before = r->metadata->lease_ns;
     if (before > r->config.lease_ns || (before != 0 && ballot.round == 0))
-        r->voter->quiet_ns = now + before + before / 1000000 * LEASE_DRIFT + LEASE_DRIFT;
+        r->voter->quiet_ns = now + read_leases_expiry(before);
     r->metadata->lease_ns = max_u64(before, r->config.lease_ns);
 }
 
@@ -193,8 +197,7 @@ static uint64_t log_lengths_due(const struct replica *r)
 void recovery_tick(struct replica *r, uint64_t now)
 {
     struct metadata *metadata = r->metadata;
-    if (now >= r->voter->quiet_ns) /* the read lease of an earlier incarnation has expired */
-        metadata->lease_ns = r->config.lease_ns;
+    read_leases_tick(r, now);
     if (now >= log_lengths_due(r))
         metadata_write(r);
     handshake_announce_caught_up(r);

@@ -32,6 +32,20 @@ bool metadata_incarnation_is_durable(const struct replica *r);
 enum status origin_boot(struct replica *r, struct text *error) MUST_CHECK;
 void origin_tick(struct replica *r, uint64_t now);
 
+/* --- read_leases.c: the record of the longest read lease that this member may have granted -----
+ */
+
+/* The time until a lease of this length has expired on every clock. */
+uint64_t read_leases_expiry(uint64_t length_ns);
+/* Notes the length that the engine needs; 0: none. */
+void read_leases_want(struct replica *r, uint64_t length_ns, uint64_t now);
+/* Records that length, and then publishes it as r->lease_ns. */
+void read_leases_tick(struct replica *r, uint64_t now);
+/* The length that this member honours after a restart. */
+uint64_t read_leases_recorded(const struct replica *r);
+/* May a lease be running of which this member has lost the record? */
+bool read_leases_unknown(const struct replica *r, uint64_t now);
+
 /* --- voters.c: the status of this member and of its peers ------------------------------------- */
 
 bool voter_is_new(const struct replica *r);

@@ -93,10 +93,15 @@ struct handshakes {
 };
 
 struct voter {
-    uint64_t patience_ns;  /* an intact member waits no longer for handshakes */
-    uint64_t quiet_ns;     /* no vote before: an earlier incarnation's read lease may be running */
-    uint64_t listen_ns;    /* until then, absent or unknown members get time to call */
-    bool damage_discarded; /* the remains of a damaged log were removed */
+    uint64_t patience_ns; /* an intact member waits no longer for handshakes */
+    uint64_t quiet_ns;    /* no vote before: an earlier incarnation's read lease may be running */
+    uint64_t listen_ns;   /* until then, absent or unknown members get time to call */
+    uint64_t lost_ns;     /* since when it may lack the record of a read lease; 0: it does not */
+    uint64_t lease_wanted_ns;    /* the longest read lease that the engine has needed lately, */
+    uint64_t lease_wanted_until; /* which counts until then */
+    uint64_t lease_lsn;          /* of the metadata that last recorded a longer one */
+    uint64_t lease_kept_until;   /* a longer one that was granted may be running until then */
+    bool damage_discarded;       /* the remains of a damaged log were removed */
 };
 
 static inline uint32_t self_index(const struct replica *r)

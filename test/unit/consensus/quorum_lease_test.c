@@ -43,7 +43,7 @@ static void begin(bool leads)
     read_index_start(&reads, &my, 0);
     view = (struct read_index_view){&my, &election, leads, 5, 5, lose};
     if (leads)
-        read_lease_hold(&reads.lease, my.now);
+        read_lease_hold(&reads.lease, my.now, LEASE);
 }
 
 /* Returns the last message that it causes. */

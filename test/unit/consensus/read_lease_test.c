@@ -53,7 +53,7 @@ static void a_leader_stops_before_its_grantors(void **state)
         uint64_t answered = arrived + prng_below(&prng, 50 * MS);
         assert_int_equal(read_lease_ask(&leader, shows(&ours, sent), 1), length);
         assert_int_equal(read_lease_grant(&grantor, shows(&theirs, arrived), 1, length), length);
-        read_lease_hold(&leader, shows(&ours, sent));
+        read_lease_hold(&leader, shows(&ours, sent), length);
         for (int k = 0; k < 40; k++) {
             uint64_t now = answered + prng_below(&prng, 2 * length);
             if (read_lease_use(&leader, shows(&ours, now)) != 0)
@@ -121,7 +121,7 @@ static void a_new_round_is_due_when_half_is_over_and_somebody_reads(void **state
     assert_int_equal(read_lease_use(&lease, 0), 0); /* a use, but none is held */
     assert_true(read_lease_ends(&lease, 0));
     (void)read_lease_ask(&lease, 0, 1);
-    read_lease_hold(&lease, 0);
+    read_lease_hold(&lease, 0, lease.length_ns);
     assert_false(read_lease_ends(&lease, 10 * MS));
     uint64_t until = read_lease_use(&lease, 10 * MS);
     assert_true(until > 98 * MS && until < 100 * MS);

@@ -543,6 +543,14 @@ int64_t lease_ttl_min(const struct replica *replica)
     return 2;
 }
 
+uint64_t replica_round_trip(const struct replica *replica, uint32_t a, uint32_t b)
+{
+    (void)replica;
+    (void)a;
+    (void)b;
+    return 0;
+}
+
 uint64_t replica_now(const struct replica *replica)
 {
     return 1 + replica->passed_ns;

@@ -112,10 +112,9 @@ struct cluster *cluster_new_compressing(uint64_t seed, uint32_t members, uint64_
     return c;
 }
 
-struct cluster *cluster_new_far(const char *const *regions, uint32_t members, uint32_t founders,
-                                uint64_t lease_ns, uint32_t local)
+static void spread(struct cluster *c, const char *const *regions, uint32_t members,
+                   uint32_t founders, uint64_t lease_ns, uint32_t local)
 {
-    struct cluster *c = cluster_new_founded(1, members, founders, 0);
     struct sim_options *o = &c->sim.options;
     o->regions = members;
     for (uint32_t i = 0; i < members; i++)
@@ -128,6 +127,22 @@ struct cluster *cluster_new_far(const char *const *regions, uint32_t members, ui
     for (uint32_t i = 0; i < founders; i++)
         cluster_begin_without(c, i, 0); /* anew, with these options */
     cluster_run(c, 8 * SECONDS);
+}
+
+struct cluster *cluster_new_adaptive(const char *const *regions, uint32_t members, uint32_t local)
+{
+    struct cluster *c = cluster_new_founded(1, members, members, 0);
+    c->sim.options.adaptive = (1U << members) - 1;
+    c->sim.options.lease_max_ns = 3 * SECONDS;
+    spread(c, regions, members, members, 100 * MS, local);
+    return c;
+}
+
+struct cluster *cluster_new_far(const char *const *regions, uint32_t members, uint32_t founders,
+                                uint64_t lease_ns, uint32_t local)
+{
+    struct cluster *c = cluster_new_founded(1, members, founders, 0);
+    spread(c, regions, members, founders, lease_ns, local);
     cluster_transfer(c, (uint32_t)cluster_run_until_leader(c, 10 * SECONDS), 0);
     cluster_run(c, 5 * SECONDS);
     ensure(cluster_run_until_leader(c, 0) == 0);

@@ -155,6 +155,8 @@ void cluster_set_lease(struct cluster *cluster, uint64_t ns);
  * of `lease_ns` if that is not 0, those in `local` by shares. The first leads, and all is quiet. */
 struct cluster *cluster_new_far(const char *const *regions, uint32_t members, uint32_t founders,
                                 uint64_t lease_ns, uint32_t local);
+/* The same with timers and leases that follow the distance, as by default. Any member may lead. */
+struct cluster *cluster_new_adaptive(const char *const *regions, uint32_t members, uint32_t local);
 /* A client changes how the members agree. */
 void cluster_change_to(struct cluster *cluster, uint32_t via, const struct replica_change *change);
 /* How often its code ran. */

@@ -1,0 +1,146 @@
+#!/usr/bin/python3
+"""Three regions with default timers. Lease reads, local reads and direct acknowledgements stay linearizable through a lost region,
+a cut link and a rolling restart. Everything also works at round trips of 700 ms, and for distant clients and proxies."""
+import json
+import statistics
+import subprocess
+import time
+
+import cluster
+import etcd_api as api
+import verdict
+from clients import Client, Prober, Watcher
+
+import proxy
+
+THREE = {("m1", "m2"): 70, ("m1", "m3"): 140, ("m2", "m3"): 200}
+FARTHEST = dict.fromkeys(THREE, 700)
+KEY = b"h/timed"
+
+
+def begin(run, name, round_trips, *flags):
+    made = run.cluster(proxied=True, name=name, extra=flags).place(round_trips).start(90)
+    made.make_leader(made.members[0])
+    return made
+
+
+def read_ms(member):
+    times = []
+    for _ in range(5):
+        began = time.monotonic()
+        member.api.Range(api.RangeRequest(key=KEY), timeout=30)
+        times.append((time.monotonic() - began) * 1000)
+    return statistics.median(times)
+
+
+def synod(made, *words, endpoints=None):
+    where = ["--endpoints", endpoints or made.members[0].client_url]
+    return subprocess.run([made.run.binary, *words, *where, *made.client_flags(cluster.production.ROOT)], env=made.run.environment(),
+                          capture_output=True, text=True, timeout=90, check=False)
+
+
+def cut(made, prober, pairs, connected):
+    for a, b in pairs:
+        made.proxy.cut(a, b, "drop")
+        made.proxy.cut(b, a, "drop")
+    time.sleep(2)
+    prober.must_write(connected)
+    time.sleep(1)
+    for a, b in pairs:
+        made.proxy.cut(a, b, "pass")
+        made.proxy.cut(b, a, "pass")
+    prober.write_through_each()
+
+
+def faults(run, check, mode):
+    made = begin(run, mode, THREE, "--read-mode", "quorum" if mode == "direct" else mode)
+    m1, m2, m3 = made.members
+    if mode == "direct":
+        made.as_root("member", "acks", "direct")
+    elif mode == "local":
+        cluster.wait_until("reads at the farthest member are local", lambda: read_ms(m3) < 60)
+    else:
+        cluster.wait_until("the leader reads under a lease", lambda: read_ms(m1) < 35)
+    endpoints = [(member.name, member.endpoint) for member in made.members]
+    prober, watcher = Prober(made, mode), Watcher(endpoints, mode)
+    clients = [Client(endpoints, number, mode, timeout=3) for number in range(1, 7)]
+    for thread in (watcher, *clients):
+        thread.start()
+    verdict.wait_acknowledged(clients, 20)
+    cut(made, prober, [("m1", "m2"), ("m1", "m3")], [m2, m3])
+    made.make_leader(m1)
+    cut(made, prober, [("m1", "m3")], [m2])
+    for member in (m3, m2, m1):
+        member.stop()
+        member.start()
+        made.wait_healthy()
+        prober.must_write([member])
+    verdict.stop(clients)
+    check(f"{mode}: the history is linearizable", verdict.conclude(run, made, [prober, *clients], watcher) > 0)
+    made.stop()
+
+
+def operator(run, check):
+    made = begin(run, "operator", THREE)
+    m1, m2, m3 = made.members
+    cluster.wait_until("the status advises a read mode", lambda: "--read-mode" in synod(made, "status").stdout.partition("faster")[2])
+    shown = synod(made, "status")
+    check("the advice leaves the health alone", shown.returncode == 0, shown)
+    pairs = json.loads(synod(made, "status", "--json").stdout)["round_trips"]
+    measured = sorted(pair["round_trip_us"] / 1000 for pair in pairs)
+    check("it has the round trips", all(0 <= got - want < 50 for got, want in zip(measured, THREE.values(), strict=True)), measured)
+    check("it says that no reads are local", "Local reads: none at" in shown.stdout, shown.stdout)
+    planned = subprocess.run([run.binary, "plan", f"rtt from {m1.client_url}", "layout m1 m2* m3", "read-mode quorum", "acks direct",
+                              "--json", *made.client_flags()], env=run.environment(), capture_output=True, text=True, check=True)
+    commands = [line.split()[1:-2] for line in json.loads(planned.stdout)["plans"][0]["changes"]]
+    check.equal("the planner has this cluster's commands", commands, [["member", "acks", "direct"], ["member", "rank", "m2", "2"]])
+    m1.stop()
+    check("a stopped leader hands over to the nearer member", made.leader() is m2)
+    m1.start()
+    made.wait_healthy()
+
+    made.place({("clients", "m1"): 140, ("clients", "m2"): 200})
+    home, served = m3.status(5).header.member_id, []
+    m3.stop()
+    near = proxy.Proxy(run, [member.far_endpoint for member in (m3, m1, m2)]).start()
+    stream = near.api.Watch(iter([api.WatchRequest(create_request=api.WatchCreateRequest(key=KEY))]), timeout=120)
+    next(stream)
+    m3.start()
+
+    def at_home():
+        served.append(near.api.Put(api.PutRequest(key=KEY), timeout=30).header)
+        return served[-1].member_id == home
+    cluster.wait_until("the proxy returns to its nearest member, and no write fails", at_home)
+    seen = 0
+    while seen < served[-1].revision:
+        seen = next(stream).events[-1].kv.mod_revision
+    check("a watch from before the switch continues", served[0].member_id != home)
+    stream.cancel()
+    near.stop()
+    made.stop()
+
+
+def farthest(run, check):
+    made = begin(run, "farthest", FARTHEST, "--read-mode", "local")
+    m1, m2, m3 = made.members
+    cluster.wait_until("reads are local at 700 ms", lambda: read_ms(m3) < 300)
+    cluster.wait_until("the status is healthy at 700 ms", lambda: synod(made, "status").returncode == 0)
+    check("the leader has stayed", made.leader() is m1)
+    made.place({("clients", member.name): 700 for member in made.members})
+    got = synod(made, "get", KEY.decode(), "--serializable", endpoints=",".join(f"{made.scheme}://{m.far_endpoint}" for m in made.members))
+    check("a client 700 ms away from all endpoints reads", "timed out" not in got.stderr and "not responding" not in got.stderr, got)
+    m1.kill()
+    made.leader()
+    check("a killed leader is replaced at 700 ms", m2.api.Put(api.PutRequest(key=KEY), timeout=60).header.revision > 1)
+    made.stop()
+
+
+def test(run):
+    check = cluster.Checks()
+    parts = [lambda mode=mode: faults(run, check, mode) for mode in ("lease", "local", "direct")]
+    cluster.side_by_side([*parts, lambda: operator(run, check), lambda: farthest(run, check)], 300)
+    check.finish()
+
+
+if __name__ == "__main__":
+    cluster.main(test, cluster.parser(__doc__).parse_args())
