@@ -207,6 +207,8 @@ static void describe_steps(const struct view *view, const struct plan_layout *no
                    mode);
     else if (best->reads != now->reads)
         text_print(advice, "Restart the members one at a time with `--read-mode %s`. ", mode);
+    if (best->reads != now->reads && best->reads != PLAN_QUORUM)
+        text_add(advice, "If you have set read-lease, remove it in the same step. ");
     if (now->reads == PLAN_QUORUM && best->reads != PLAN_QUORUM)
         text_add(advice,
                  "That mode needs clock drift below 1%, and machines that are never paused. ");

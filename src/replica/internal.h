@@ -83,7 +83,7 @@ struct replica {
     uint64_t write_ns[MEMBERS_MAX]; /* health/: the mean time of a write if each one led; or 0 */
     uint64_t distance_ns;           /* health/: the longest usual round trip to a voter */
     uint64_t election_ns;           /* health/: the election timeout, which follows that distance */
-    uint64_t request_timeout_ns;    /* health/: it follows too, but never falls */
+    uint64_t request_timeout_ns;    /* health/: it follows too */
     uint64_t voters_lease_ns;       /* health/: no other voter holds a longer read lease */
     uint64_t lease_ns;              /* recovery/: the longest read lease that may be granted now */
     uint16_t lessor_node;           /* membership/: according to the log; NODE_NONE: none yet */

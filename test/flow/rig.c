@@ -52,10 +52,8 @@ void server_open(bool mailboxes, size_t total)
 {
     static const struct zookeeper_config zookeeper = {
         .timeout_ms_min = 3600000, .timeout_ms_max = 3600000, .packet_bytes_max = 1024 * KIB};
-    static const struct consul_config consul = {.datacenter = "dc1",
-                                                .domain = "consul",
-                                                .election_ns = 100 * MS,
-                                                .value_bytes_max = 1024 * KIB};
+    static const struct consul_config consul = {
+        .datacenter = "dc1", .domain = "consul", .value_bytes_max = 1024 * KIB};
     char storage[256];
     struct text error = text_of(storage, sizeof storage);
     (void)rig_run; /* only the replica of that rig is used */

@@ -19,7 +19,6 @@ static struct front_protocol *open_api(struct mem *mem)
     static const char *const networks[] = {"192.0.2.0/24"};
     static const struct consul_config config = {.datacenter = "dc1",
                                                 .domain = "consul",
-                                                .election_ns = 100 * MS,
                                                 .session_ttl_min_ns = MS,
                                                 .value_bytes_max = 2048,
                                                 .check_networks = networks,

@@ -94,8 +94,8 @@ def extremes(run, check):
     plan = plans(run, "layout vir ams tok", "load 50/s reads 100%")[0]
     check.equal("without writes, the leader still stands where they would be fastest", plan["leader"], "m1")
     plan = plans(run, "layout vir* ams tok", "load 0.001/s", "read-mode local")[0]
-    check("who reads once an hour has no share, and finds no lease: 172 + 86 ms",
-          abs(plan["clients"]["tok"]["read_ms"] - 258) < 3, str(plan["clients"]))
+    check("who reads once an hour has no share, and asks the leader: 172 ms",
+          abs(plan["clients"]["tok"]["read_ms"] - 172) < 3, str(plan["clients"]))
 
 
 def carried_out(run, check):

@@ -40,9 +40,10 @@ void answer_print_json(const struct question *q, const struct plan_choices *choi
 /* running.c */
 struct running_commands {
     uint32_t count;
-    char of[6 + PLAN_MEMBERS_MAX][2 * QUESTION_LINE_MAX]; /* commands, and comments after a # */
+    char of[7 + PLAN_MEMBERS_MAX][2 * QUESTION_LINE_MAX]; /* commands, and comments after a # */
 };
-/* The commands that give the measured cluster this layout. False if it has other voters. */
+/* The commands that give the measured cluster this layout. False if it has other voters, or
+ * if its release does not report its settings. */
 bool running_commands(const struct question *q, const struct plan_layout *layout,
                       struct running_commands *ret_commands);
 

@@ -65,7 +65,8 @@ static void change_read_modes(struct change *c)
     if (others == 0)
         return;
     struct text line = next_line(c);
-    text_print(&line, "# Restart these members with --read-mode %s, one at a time:", mode);
+    text_print(&line, "# Restart these members with --read-mode %s%s, one at a time:", mode,
+               c->layout->reads != PLAN_QUORUM ? " and without --read-lease" : "");
     for (uint32_t i = 0; i < c->layout->count; i++) {
         if ((others >> i & 1) != 0)
             text_print(&line, " %s", c->names[i]);
@@ -87,6 +88,13 @@ static void change_leader(struct change *c)
         if (i != leader && figure(c->members[i], "rank") == UINT8_MAX)
             add_command(c, "rank", arguments);
     }
+    if (figure(c->members[leader], "rank") == 0) {
+        struct text line = next_line(c);
+        text_print(&line,
+                   "# %s is a witness, and the next command ends that. To keep it one, mark "
+                   "another leader with * in the layout.",
+                   c->names[leader]);
+    }
     highest -= highest == UINT8_MAX;
     snprintf(arguments, sizeof arguments, "%s %" PRId64, c->names[leader], highest + 1);
     if (figure(c->members[leader], "rank") <= highest)
@@ -100,7 +108,7 @@ bool running_commands(const struct question *q, const struct plan_layout *layout
     struct text text = text_of(quorums, sizeof quorums);
     struct change c = {.q = q, .layout = layout, .commands = ret_commands};
     ret_commands->count = 0;
-    if (q->cluster == NULL || !find_members(&c))
+    if (json_object_get(q->cluster, "acks") == NULL || !find_members(&c))
         return false;
     bool direct = strcmp(field_text(q->cluster, "acks"), "direct") == 0;
     if (direct && !layout->direct_acks)

@@ -192,7 +192,6 @@ static void read_consul(struct serve *s)
         .domain = options_string(o, "consul-domain"),
         .default_user = options_file(o, "consul-default-user"),
         .advertised = options_file(o, "advertise-consul-address"),
-        .election_ns = (uint64_t)options_number(o, "election-timeout") * MILLISECOND,
         .session_ttl_min_ns = (uint64_t)options_duration_ns(o, "consul-session-ttl-min"),
         .failed_agents_ns = (uint64_t)options_duration_ns(o, "consul-remove-failed-agents-after"),
         .value_bytes_max = (uint64_t)options_number(o, "consul-max-value-bytes"),

@@ -82,13 +82,21 @@ static uint64_t excused_until(const struct election *e, const struct local *my)
     return leader->excused_ns + my->config.election_ns;
 }
 
+/* Is this member the best successor of its leader, according to the host? */
+static bool is_favoured(const struct election *e, const struct local *my)
+{
+    const struct peer *leader = local_peer(my, e->leader);
+    member_set rivals = my->voters & ~(leader != NULL ? peer_bit(leader) : 0);
+    return (my->better & rivals) == 0 && (my->worse & rivals) != 0;
+}
+
 /* When a follower asks for an election. A delay that it measures meanwhile postpones that. */
 static uint64_t campaign_time(const struct election *e, const struct local *my)
 {
     uint64_t timeout = e->watching ? patience(e, my) : my->config.election_ns;
     uint64_t excused = excused_until(e, my);
     uint64_t at = e->campaign_at;
-    if (timeout != my->config.election_ns)
+    if (timeout != my->config.election_ns || (e->watching && is_favoured(e, my)))
         at = min_u64(at, e->leader_heard_ns + timeout + e->jitter_ns / 20);
     return excused > at ? excused + e->jitter_ns : at;
 }

@@ -9,7 +9,6 @@ struct consul_config {
     const char *domain;       /* for DNS; it may end with a dot */
     const char *default_user; /* for requests without a token, and for DNS; NULL: none */
     const char *advertised;   /* the address of this member's machine; NULL: derived from URLs */
-    uint64_t election_ns;
     uint64_t session_ttl_min_ns;
     uint64_t failed_agents_ns; /* then their nodes are removed; 0: never */
     uint64_t value_bytes_max;  /* of a value, and of the body of a transaction */

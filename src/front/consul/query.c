@@ -107,8 +107,7 @@ uint64_t query_last_contact_ms(const struct query *query)
     if (!query->stale || front_status(front)->leading)
         return 0;
     const struct replica_status *status = front_status(front);
-    uint64_t ns =
-        query->api->config.election_ns + (status->leader == 0 ? status->leaderless_ns : 0);
+    uint64_t ns = status->election_ns + (status->leader == 0 ? status->leaderless_ns : 0);
     for (uint32_t i = 0; i < status->peers_count; i++) {
         const struct replica_peer *peer = &status->peers[i];
         if (peer->id == status->leader && peer->contact != NULL)

@@ -52,6 +52,8 @@ static void publish_leaders(struct replica *r)
     for (uint32_t i = 0; i < r->era.configuration.count; i++)
         r->write_ns[i] = r->distance_ns >= NEARER_NS ? write_time(r, i) : 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
+        if (probes_of(r, i)->lease_ns == 0)
+            continue; /* 0.6 knows no such order, and both sides of a duel must agree */
         bool equal = members[i].rank == members[self].rank;
         if (equal ? members_nearer(r, i, self) : members[i].rank > members[self].rank)
             r->better |= (member_set)1 << i;
@@ -72,7 +74,7 @@ void distance_publish(struct replica *r, uint64_t now)
         r->distance_ns = longest;
     if (r->config.adaptive)
         r->election_ns = max_u64(r->config.election_ns, ROUND_TRIPS_A_TIMEOUT * r->distance_ns);
-    r->request_timeout_ns = max_u64(r->request_timeout_ns, REQUEST_TIMEOUT_NS + 2 * r->election_ns);
+    r->request_timeout_ns = REQUEST_TIMEOUT_NS + 2 * r->election_ns;
     read_leases_want(r, replica_engine(r).lease_wanted_ns, now);
     publish_leaders(r);
 }

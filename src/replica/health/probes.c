@@ -26,7 +26,8 @@
 /* The usual round trip is the shortest one. It rises by 12 ms per minute with default timings, so
  * that a longer route becomes usual. */
 #define USUAL_RISE_DIVISOR 20000
-#define SETTLE 10 /* periods for which a single restart counts */
+#define SAMPLES_MIN 4 /* a member may answer slowly while it starts */
+#define SETTLE 10     /* periods for which a single restart counts */
 /* A member that a supervisor starts less often is mostly reported as down. */
 #define RESTART_INTERVAL_MAX_NS (90 * SECOND)
 
@@ -45,6 +46,9 @@ struct probed_peer {
     uint64_t arrived_ns;
     uint64_t resumed_ns; /* when a probe last ended a silence */
     uint64_t usual_ns;   /* 0: no round trip is known */
+    uint64_t
+        settled_usual_ns; /* the same once it rests on SAMPLES_MIN; until then the former one */
+    uint32_t samples;
     uint64_t delay_ns;
     uint64_t started_ns; /* when its incarnation was first seen */
     uint64_t settled_ns; /* if it stays up until then, it is not in a restart loop */
@@ -172,7 +176,7 @@ static uint64_t measure_link(struct replica *r, const struct engine_peer *seen, 
     /* If other bytes arrive and no probe does, the next probe is waiting behind them. */
     uint64_t due = peer->arrived_ns + 2 * period / PROBES_PER_PERIOD;
     own->delay_ns[index] = probed ? max_u64(peer->delay_ns, max_u64(heard, due) - due) : 0;
-    own->usual_ns[index] = peer->usual_ns;
+    own->usual_ns[index] = peer->settled_usual_ns;
     own->fast |= (member_set)(now < peer->fast_until) << index;
     uint64_t before = peer->bytes;
     peer->bytes = link.bytes_sent + link.bytes_received;
@@ -227,8 +231,12 @@ static void measure_round_trip(const struct replica *r, struct probed_peer *peer
 {
     uint64_t period = max_u64(r->config.election_ns, SECOND);
     uint64_t most = max_u64(period / 4, r->config.adaptive ? r->config.election_ns * 4 / 5 : 0);
-    uint64_t risen = peer->usual_ns != 0 ? peer->usual_ns + period / USUAL_RISE_DIVISOR : sample;
+    uint64_t risen =
+        peer->usual_ns != 0 ? peer->usual_ns + health_period(r) / USUAL_RISE_DIVISOR : sample;
     peer->usual_ns = min_u64(min_u64(sample, risen), most) | 1;
+    peer->samples += peer->samples < SAMPLES_MIN;
+    if (peer->samples == SAMPLES_MIN)
+        peer->settled_usual_ns = peer->usual_ns;
     peer->delay_ns = sample - min_u64(sample, max_u64(2 * peer->usual_ns, farthest_voter(r)));
 }
 
@@ -387,7 +395,7 @@ static void note_restart(struct probed_peer *peer, uint64_t incarnation, uint64_
     peer->settled_ns = now + min_u64(interval * 5 / 2, RESTART_INTERVAL_MAX_NS);
     peer->started_ns = now;
     peer->incarnation = incarnation;
-    peer->usual_ns = peer->delay_ns = 0; /* it may have moved */
+    peer->usual_ns = peer->delay_ns = peer->samples = 0; /* it may have moved */
 }
 
 void probes_on_message(struct replica *r, int index, const struct message *message,

@@ -28,6 +28,7 @@ void replica_confirm(struct replica *r, struct request *request,
 {
     ensure(list_empty(&request->link)); /* it waits for nothing else */
     request->confirmed = confirmed;
+    r->reads.timeout_max_ns = max_u64(r->reads.timeout_max_ns, r->request_timeout_ns);
     list_push(&r->reads.waiting, &request->link);
 }
 
@@ -282,7 +283,7 @@ void reads_check(const struct replica *r)
         list_each (at, &round->requests) {
             const struct request *request = container_of(at, struct request, link);
             if (request->confirmed == read_confirmed) /* it arrived before the round began */
-                ensure(request->deadline <= round->asked_ns + r->request_timeout_ns);
+                ensure(request->deadline <= round->asked_ns + reads->timeout_max_ns);
         }
     }
     if (r->config.staleness_ns != 0 && replica_recent(r))

@@ -20,7 +20,8 @@ struct read_round {
 };
 
 struct reads {
-    struct list waiting; /* not in a round yet */
+    struct list waiting;     /* not in a round yet */
+    uint64_t timeout_max_ns; /* the longest that a request has had, for reads_check */
     struct read_round rounds[READ_ROUNDS_MAX];
     uint64_t token_last;
     uint64_t retry_ns; /* no round begins before */

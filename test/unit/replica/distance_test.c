@@ -163,26 +163,20 @@ static void a_longer_lease_is_granted_only_once_it_is_on_disk(void **state)
     finish(c);
 }
 
-/* The silent voter may be the leader to which it had granted the longest lease. After 2 s the
- * leader gives it its vote in a new configuration, which ends all leases. */
-static void an_erased_member_waits_for_the_longest_lease_unless_all_voters_report(void **state)
+static void an_erased_member_waits_for_the_lease_that_the_voters_report(void **state)
 {
-    static const char *const near[] = {"london", "amsterdam", "frankfurt", "dublin", "virginia"};
+    static const char *const sites[] = {"london", "amsterdam", "sydney"};
     cluster_use_engine(*state);
-    struct cluster *c = cluster_new_adaptive(near, 5, 0);
+    struct cluster *c = cluster_new_adaptive(sites, 3, 1 << 2);
     cluster_transfer(c, (uint32_t)leader(c), 0);
-    cluster_run(c, 5 * SECOND);
+    read_for(c, 2, 10 * SECOND);
+    uint64_t lease_ns = cluster_replica(c, 1)->lease_ns;
+    assert_in_range(lease_ns, SECOND, 1200 * MS);
     cluster_wipe(c, 1);
-    cluster_run(c, 1800 * MS);
-    assert_true(cluster_votes(c, 1));
-    cluster_crash(c, 4, false);
-    cluster_run(c, SECOND);
-    cluster_wipe(c, 1);
-    cluster_run(c, 1800 * MS);
+    cluster_run(c, lease_ns);
     assert_false(cluster_votes(c, 1));
-    cluster_run(c, 2 * SECOND);
+    cluster_run(c, 700 * MS);
     assert_true(cluster_votes(c, 1));
-    cluster_restart(c, 4);
     finish(c);
 }
 
@@ -219,7 +213,7 @@ int main(void)
         WITH(within_one_data_centre_the_leader_stays, multipaxos),
         WITH_LEADERS(the_lease_follows_the_farthest_holder),
         WITH(a_longer_lease_is_granted_only_once_it_is_on_disk, multipaxos),
-        WITH(an_erased_member_waits_for_the_longest_lease_unless_all_voters_report, multipaxos),
+        WITH(an_erased_member_waits_for_the_lease_that_the_voters_report, multipaxos),
         WITH(small_writes_from_afar_do_not_wait_for_each_other, multipaxos),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
