@@ -8,6 +8,7 @@
 #include <openssl/sha.h>
 
 #define ANSWER_MAX ((size_t)64 * 1024)
+#define TRY_MS_MAX 5000 /* connecting, TLS and the question take several round trips */
 #define TRY_MS 500
 #define TRIES_EXISTING 20 /* when joining an existing cluster */
 
@@ -235,9 +236,10 @@ static enum answer ask_member(const struct local_member *m, const char *url, con
 }
 
 /* `why` gets the last peer's answer. With a long URL all peers are asked, because each must be able
- * to dial it. */
+ * to dial it. While the cluster must exist, each timeout doubles the next, because all members may
+ * be distant. */
 static enum answer ask_others(const struct local_member *m, struct identity *wanted,
-                              const char *own, uint32_t timeout_ms, struct text *why)
+                              const char *own, uint32_t *timeout_ms, struct text *why)
 {
     struct identity found[2];
     bool asks_all = strlen(own) >= IDENTITY_V4_URL_MAX;
@@ -247,8 +249,12 @@ static enum answer ask_others(const struct local_member *m, struct identity *wan
         enum answer answer = ANSWER_NONE;
         if (other->node == wanted->self)
             continue;
-        for (uint32_t u = 0; answer == ANSWER_NONE && u < other->peer_urls_count; u++)
-            answer = ask_member(m, other->peer_urls[u], own, timeout_ms, why, &found[known]);
+        for (uint32_t u = 0; answer == ANSWER_NONE && u < other->peer_urls_count; u++) {
+            uint64_t late_ns = uv_hrtime() + *timeout_ms * MILLISECOND * 9 / 10;
+            answer = ask_member(m, other->peer_urls[u], own, *timeout_ms, why, &found[known]);
+            if (m->config.bootstrap.existing && uv_hrtime() >= late_ns)
+                *timeout_ms = (uint32_t)min_u64(2 * (uint64_t)*timeout_ms, TRY_MS_MAX);
+        }
         if (answer == ANSWER_URL_DROPPED)
             return answer;
         known |= answer == ANSWER_KNOWN;
@@ -276,11 +282,10 @@ static bool join_cluster(struct local_member *m, struct identity *wanted)
         member_log(m, LOG_INFO, "contacting the other members to join their cluster", "");
         peer_urls_spellings(m->config.bootstrap.peer_urls, self_of(wanted), &spellings);
     }
+    uint32_t timeout_ms = TRY_MS;
     for (uint32_t tries = 0; tries < TRIES_EXISTING; tries++) {
-        /* Connecting, TLS and the question take several round trips: up to 5 s for a slow link. */
-        uint32_t timeout_ms = TRY_MS * (1 + tries / 2);
         enum answer answer =
-            ask_others(m, wanted, spellings.urls[tries % spellings.count], timeout_ms, &why);
+            ask_others(m, wanted, spellings.urls[tries % spellings.count], &timeout_ms, &why);
         if (answer == ANSWER_URL_DROPPED)
             return text_fail(&m->error,
                              "the member at %s runs a release that cannot dial a peer URL of more "
@@ -413,7 +418,8 @@ static bool confirm_directory(struct local_member *m, struct identity *wanted)
     if (!identity_in_doubt(&m->identity, wanted))
         return true;
     struct identity found = *wanted;
-    return ask_others(m, &found, self_of(wanted)->peer_urls[0], TRY_MS, &ignored) != ANSWER_KNOWN ||
+    return ask_others(m, &found, self_of(wanted)->peer_urls[0], &(uint32_t){TRY_MS}, &ignored) !=
+               ANSWER_KNOWN ||
            identity_check_with_peer(&m->identity, &found, wanted, &m->error);
 }
 

@@ -7,6 +7,7 @@
 #include "monitor/health.h"
 #include "monitor/monitor.h"
 #include "monitor/ready.h"
+#include "plan/plan.h"
 #include "service/consul/census.h"
 
 #include <jansson.h>
@@ -55,7 +56,7 @@ struct monitor {
     uint64_t syncs[SYNCS_S][HISTOGRAM_BUCKETS]; /* the sync histogram at each sample */
     uint64_t commits[HISTOGRAM_BUCKETS];        /* the commit histogram at the last sample */
     uint64_t writes;
-    struct load loads[LOAD_S]; /* the counters at each sample */
+    struct load loads[PLAN_LOAD_S]; /* the counters at each sample */
 
     uint64_t absent_ns[MEMBERS_MAX]; /* when a sample last found the member not alive; 0: never */
     uint64_t hit_ns[HIT_KINDS];      /* when the limit last affected a request; 0: never */

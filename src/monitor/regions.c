@@ -4,19 +4,18 @@
 #include "monitor/internal.h"
 
 #include "monitor/described.h"
-#include "plan/plan.h"
 
 #define PAIRS_SHOWN_MAX 10
-#define PERCENT_LOCAL 90    /* from here on, a member's reads count as local */
-#define REQUESTS_MIN LOAD_S /* fewer say nothing about the load */
-#define STEP_COST 1.05      /* each further change must be worth this factor */
+#define PERCENT_LOCAL 90         /* from here on, a member's reads count as local */
+#define REQUESTS_MIN PLAN_LOAD_S /* fewer say nothing about the load */
+#define STEP_COST 1.05           /* each further change must be worth this factor */
 
 void regions_measure(struct monitor *m)
 {
     const struct replica_counts *counts = &m->status.counts;
     struct load now = {counts->reads, counts->writes, counts->read_rounds,
                        counts->read_rounds_local};
-    struct load *then = &m->loads[m->samples_count % LOAD_S];
+    struct load *then = &m->loads[m->samples_count % PLAN_LOAD_S];
     uint64_t rounds = max_u64(now.rounds - then->rounds, 1);
     m->own.read_mode = 1U + m->status.lease_reads + m->status.local_reads;
     m->own.recent_reads = now.reads - then->reads;
@@ -41,14 +40,29 @@ static uint64_t longest_us(const struct monitor *m)
     return longest;
 }
 
+static void order_by_name(const struct view *view, uint32_t ret_indexes[MEMBERS_MAX])
+{
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        uint32_t at = i;
+        for (; at > 0 && strcmp(view->members[ret_indexes[at - 1]].name, view->members[i].name) > 0;
+             at--)
+            ret_indexes[at] = ret_indexes[at - 1];
+        ret_indexes[at] = i;
+    }
+}
+
 json_t *regions_round_trips(const struct monitor *m, struct text *line)
 {
     const struct view *view = &m->view;
     if (longest_us(m) < FAR_MS * UINT64_C(1000))
         return NULL;
     json_t *pairs = json_array();
-    for (uint32_t a = 0; a < view->configuration->count; a++) {
-        for (uint32_t b = a + 1; b < view->configuration->count; b++) {
+    uint32_t order[MEMBERS_MAX];
+    order_by_name(view, order);
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        for (uint32_t k = i + 1; k < view->configuration->count; k++) {
+            uint32_t a = order[i];
+            uint32_t b = order[k];
             uint64_t us = round_trip_us(m, a, b);
             if (us == 0)
                 continue;
@@ -72,7 +86,10 @@ void regions_describe_reads(const struct monitor *m, struct text *line)
     const struct view *view = &m->view;
     member_set by_quorum = 0;
     bool missed = false;
-    for (uint32_t i = 0; i < view->configuration->count; i++) {
+    uint32_t order[MEMBERS_MAX];
+    order_by_name(view, order);
+    for (uint32_t at = 0; at < view->configuration->count; at++) {
+        uint32_t i = order[at];
         const struct view_member *member = &view->members[i];
         const struct report *report = &member->report;
         if (!member->reported || !report_is_complete(report))
@@ -92,7 +109,7 @@ void regions_describe_reads(const struct monitor *m, struct text *line)
                   report->local_reads_percent < PERCENT_LOCAL;
     }
     if (line->size > 0)
-        text_print(line, " in the last %d s", LOAD_S);
+        text_print(line, " in the last %d s", PLAN_LOAD_S);
     if (missed)
         text_add(line, " (the others waited for a write or a lease; if you have set --read-lease, "
                        "it must be at least four round trips on all members)");
@@ -120,8 +137,8 @@ static bool take_load(const struct view *view, struct plan_world *world)
         world->sites[i].clients = measured ? own / (reads + writes) : 1.0 / world->count;
     }
     /* The model needs both rates above zero. */
-    world->reads = measured ? reads / LOAD_S + 1e-3 : PLAN_READS_USUAL;
-    world->writes = measured ? writes / LOAD_S + 1e-3 : PLAN_WRITES_USUAL;
+    world->reads = measured ? reads / PLAN_LOAD_S + 1e-3 : PLAN_READS_USUAL;
+    world->writes = measured ? writes / PLAN_LOAD_S + 1e-3 : PLAN_WRITES_USUAL;
     return measured;
 }
 
@@ -234,8 +251,9 @@ bool regions_advise(const struct monitor *m, struct text *what, struct text *adv
         before.request - after.request < FAR_MS)
         return false;
     text_print(what,
-               "another setting should be faster: with %s %.0f reads and %.0f writes a second, a "
-               "read would take %.0f ms instead of %.0f, and a write %.0f ms instead of %.0f",
+               "another setting should be faster on average: at %s load of %.0f reads/s and %.0f "
+               "writes/s, a "
+               "read would take %.0f ms (now %.0f), and a write %.0f ms (now %.0f)",
                measured ? "the current" : "an assumed", world.reads, world.writes, after.mean.read,
                before.mean.read, after.mean.write, before.mean.write);
     describe_steps(&m->view, &now, &best, advice);

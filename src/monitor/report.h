@@ -131,7 +131,7 @@ struct report {
     uint64_t archive_fault;         /* enum archive_fault */
     struct report_tls archiver_tls; /* only its expiry and life */
     uint64_t read_mode;             /* 1: quorum, 2: lease, 3: local */
-    uint64_t recent_reads; /* linearizable ones. This and the next two: in the last LOAD_S */
+    uint64_t recent_reads; /* linearizable ones. This and the next two: in the last PLAN_LOAD_S */
     uint64_t recent_writes;
     uint64_t local_reads_percent; /* of its read rounds, those that a lease answered at once */
     char version[32];

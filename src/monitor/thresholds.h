@@ -20,8 +20,7 @@
 /* A new log segment needs 16 MiB, or 48 MiB on a copy-on-write file system. */
 #define DISK_LOW_MIB 64
 
-#define FAR_MS 10 /* from this round trip on, the status shows distances */
-#define LOAD_S 10
+#define FAR_MS 10         /* from this round trip on, the status shows distances */
 #define FASTER_PERCENT 25 /* the status names a setting that saves this much time */
 
 #define LIMIT_RECENT_S 10 /* the warning lasts this long after the last affected request */

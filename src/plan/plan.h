@@ -11,6 +11,7 @@
 #define PLAN_SITES_MAX 13
 #define PLAN_MEMBERS_MAX 9
 #define PLAN_NAME_MAX 64
+#define PLAN_LOAD_S 10      /* members report their requests of so many seconds */
 #define PLAN_READS_USUAL 45 /* the load, unless it is known */
 #define PLAN_WRITES_USUAL 5
 #define PLAN_WITHIN_A_SITE 1.0 /* the usual round trip */

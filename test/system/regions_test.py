@@ -135,10 +135,23 @@ def farthest(run, check):
     made.stop()
 
 
+def joins(run, check):
+    made = run.cluster(proxied=True, name="joins", spare=1).place({(name, "m4"): 700 for name in ("m1", "m2", "m3")}).start()
+    newcomer = made.machines[3]
+    made.add(newcomer)
+    began = time.monotonic()
+    newcomer.start()
+    cluster.wait_until("the distant member serves", newcomer.healthy)
+    check("a member joins over 700 ms within 30 s", time.monotonic() - began < 30, time.monotonic() - began)
+    newcomer.kill()
+    made.stop()
+
+
 def test(run):
     check = cluster.Checks()
     parts = [lambda mode=mode: faults(run, check, mode) for mode in ("lease", "local", "direct")]
-    cluster.side_by_side([*parts, lambda: operator(run, check), lambda: farthest(run, check)], 300)
+    parts += [lambda part=part: part(run, check) for part in (operator, farthest, joins)]
+    cluster.side_by_side(parts, 300)
     check.finish()
 
 

@@ -211,9 +211,14 @@ void answer_print(const struct question *q, const struct plan_choices *choices)
         printf("Round trips between cloud regions are estimates. Add measured ones like this: rtt "
                "%s %s 20ms\n",
                world->sites[0].name, world->sites[1].name);
+    if (q->cluster != NULL)
+        printf("The %sload is %.0f reads/s and %.0f writes/s. Set another like this: load 100/s "
+               "reads 50%%\n",
+               q->loaded ? "" : "assumed ", world->reads, world->writes);
     struct running_commands changes;
     if (running_commands(q, layout, &changes)) {
-        puts(changes.count > 0 ? "\nTo change the running cluster to layout A:\n"
+        puts(changes.count > 0 ? "\nTo change the running cluster to layout A, run these with your "
+                                 "TLS and login flags:\n"
                                : "\nThe running cluster already has layout A.");
         for (uint32_t i = 0; i < changes.count; i++)
             print_safely(stdout, "  %s\n", changes.of[i]);

@@ -111,6 +111,7 @@ static enum exit_code measure(struct question *q, struct options *options)
         code = EXIT_CODE_UNREACHABLE;
     }
     q->cluster = json_deep_copy(survey.best);
+    running_load(q);
     survey_release(&survey);
     session_release(&session);
     return code;

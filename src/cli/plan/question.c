@@ -162,6 +162,7 @@ static bool read_load(struct question *q, char **words)
 {
     double rate = 0;
     double reads = 90;
+    q->loaded = true;
     bool good = number(*words, "/s", 0.001, 1e9, &rate);
     while (good && *++words != NULL) {
         if (is(*words, "reads"))

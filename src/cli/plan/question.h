@@ -10,6 +10,7 @@ struct question {
     struct plan_world world; /* round trips that are not known yet are negative */
     struct plan_goals goals;
     bool survives;  /* a `survive` line was given */
+    bool loaded;    /* the load was given or measured */
     bool estimated; /* a round trip was estimated from a cloud region's position */
     char endpoint[QUESTION_LINE_MAX]; /* whose cluster has measured round trips; empty: none */
     struct json_t *cluster;           /* its /status.json, owned; NULL: none */
@@ -42,6 +43,9 @@ struct running_commands {
     uint32_t count;
     char of[7 + PLAN_MEMBERS_MAX][2 * QUESTION_LINE_MAX]; /* commands, and comments after a # */
 };
+/* Takes the load and the clients' sites from the measured cluster, unless they are given or it is
+ * idle. */
+void running_load(struct question *q);
 /* The commands that give the measured cluster this layout. False if it has other voters, or
  * if its release does not report its settings. */
 bool running_commands(const struct question *q, const struct plan_layout *layout,

@@ -32,6 +32,35 @@ static int64_t figure(const json_t *object, const char *name)
     return json_integer_value(json_object_get(object, name));
 }
 
+void running_load(struct question *q)
+{
+    const json_t *members = json_object_get(q->cluster, "members");
+    double requests[PLAN_SITES_MAX] = {0};
+    double reads = 0;
+    double writes = 0;
+    double given = 0;
+    for (uint32_t site = 0; site < q->world.count; site++) {
+        given += q->world.sites[site].clients;
+        for (size_t k = 0; k < json_array_size(members); k++) {
+            const json_t *member = json_array_get(members, k);
+            const json_t *report = json_object_get(member, "report");
+            if (strcasecmp(q->world.sites[site].name, field_text(member, "name")) != 0)
+                continue;
+            reads += (double)figure(report, "recent_reads");
+            writes += (double)figure(report, "recent_writes");
+            requests[site] =
+                (double)(figure(report, "recent_reads") + figure(report, "recent_writes"));
+        }
+    }
+    if (q->loaded || reads + writes < PLAN_LOAD_S)
+        return;
+    q->loaded = true;
+    q->world.reads = reads / PLAN_LOAD_S + 1e-3;
+    q->world.writes = writes / PLAN_LOAD_S + 1e-3;
+    for (uint32_t site = 0; site < q->world.count && given == 0; site++)
+        q->world.sites[site].clients = 100 * requests[site] / (reads + writes);
+}
+
 /* Each member is a site of its own name. */
 static bool find_members(struct change *c)
 {

@@ -338,7 +338,7 @@ void configuration_switch(struct replica *r, bool delivered)
     if (delivered)
         write_end(r);
     replica_log_with(
-        r, LOG_INFO, "the cluster has changed its members, quorums, engine or level",
+        r, LOG_INFO, "the cluster has changed its members, quorums, engine or cluster version",
         ",\"era\":%u,\"engine\":\"%s\",\"voters\":%d,\"member-count\":%u,\"cluster-version\":%u",
         r->era.number, r->ops->name,
         __builtin_popcountll(configuration_voters(&r->era.configuration)),
