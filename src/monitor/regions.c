@@ -57,7 +57,7 @@ json_t *regions_round_trips(const struct monitor *m, struct text *line)
     if (longest_us(m) < FAR_MS * UINT64_C(1000))
         return NULL;
     json_t *pairs = json_array();
-    uint32_t order[MEMBERS_MAX];
+    uint32_t order[MEMBERS_MAX] = {0};
     order_by_name(view, order);
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         for (uint32_t k = i + 1; k < view->configuration->count; k++) {
@@ -86,7 +86,7 @@ void regions_describe_reads(const struct monitor *m, struct text *line)
     const struct view *view = &m->view;
     member_set by_quorum = 0;
     bool missed = false;
-    uint32_t order[MEMBERS_MAX];
+    uint32_t order[MEMBERS_MAX] = {0};
     order_by_name(view, order);
     for (uint32_t at = 0; at < view->configuration->count; at++) {
         uint32_t i = order[at];
@@ -111,7 +111,7 @@ void regions_describe_reads(const struct monitor *m, struct text *line)
     if (line->size > 0)
         text_print(line, " in the last %d s", PLAN_LOAD_S);
     if (missed)
-        text_add(line, " (the others waited for a write or a lease; if you have set --read-lease, "
+        text_add(line, " (other reads waited for a write or a lease; if you have set --read-lease, "
                        "it must be at least four round trips on all members)");
     if (by_quorum != 0)
         text_print(line, "%snone at %s (--read-mode quorum)", line->size > 0 ? "; " : "",

@@ -2,6 +2,7 @@
 """Three regions with default timers. Lease reads, local reads and direct acknowledgements stay linearizable through a lost region,
 a cut link and a rolling restart. Everything also works at round trips of 700 ms, and for distant clients and proxies."""
 import json
+import signal
 import statistics
 import subprocess
 import time
@@ -11,6 +12,7 @@ import etcd_api as api
 import verdict
 from clients import Client, Prober, Watcher
 
+import grpc
 import proxy
 
 THREE = {("m1", "m2"): 70, ("m1", "m3"): 140, ("m2", "m3"): 200}
@@ -115,7 +117,10 @@ def operator(run, check):
     while seen < served[-1].revision:
         seen = next(stream).events[-1].kv.mod_revision
     check("a watch from before the switch continues", served[0].member_id != home)
-    stream.cancel()
+    former = next(member for member in (m1, m2) if member.status(5).header.member_id == served[0].member_id)
+    former.send(signal.SIGSTOP)
+    check.equal("it ends if its member freezes", stream.code(), grpc.StatusCode.UNAVAILABLE)
+    former.send(signal.SIGCONT)
     near.stop()
     made.stop()
 

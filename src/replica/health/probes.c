@@ -44,10 +44,9 @@ struct probed_peer {
     uint64_t incarnation; /* that sent the last probe; 0: none came */
     uint64_t stamp;       /* of that probe, by the peer's clock */
     uint64_t arrived_ns;
-    uint64_t resumed_ns; /* when a probe last ended a silence */
-    uint64_t usual_ns;   /* 0: no round trip is known */
-    uint64_t
-        settled_usual_ns; /* the same once it rests on SAMPLES_MIN; until then the former one */
+    uint64_t resumed_ns;       /* when a probe last ended a silence */
+    uint64_t usual_ns;         /* 0: no round trip is known */
+    uint64_t settled_usual_ns; /* the last one that rested on SAMPLES_MIN samples */
     uint32_t samples;
     uint64_t delay_ns;
     uint64_t started_ns; /* when its incarnation was first seen */
