@@ -9,10 +9,10 @@ import time
 
 import cluster
 import etcd_api as api
+import grpc
 import verdict
 from clients import Client, Prober, Watcher
 
-import grpc
 import proxy
 
 THREE = {("m1", "m2"): 70, ("m1", "m3"): 140, ("m2", "m3"): 200}
