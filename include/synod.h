@@ -149,7 +149,7 @@ struct synod_config {
     const char *key;       /* and its key; reloaded when they change */
     const char *user;      /* NAME or NAME:PASSWORD; logs in whenever needed */
     const char *password;
-    uint32_t timeout_ms; /* of a request, including retries; 0: 5000 */
+    uint32_t timeout_ms; /* of a request, including retries; 0: 5000, more if members are distant */
     bool fail_fast;      /* give up sooner, when each endpoint has failed once */
     bool insecure;       /* skip verification of the server's certificate */
     bool thread;         /* run the client in a background thread */

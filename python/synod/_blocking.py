@@ -263,7 +263,7 @@ def connect(
         cert: The client's certificate, as a PEM file.
         key: The certificate's private key, as a PEM file.
         insecure: Skip verification of the server's certificate.
-        timeout: Seconds for one request, including all retries. Default: 5.
+        timeout: Seconds for one request, including all retries. Default: 5, or more if the members are distant.
 
     An argument that is None comes from SYNOD_ENDPOINTS, SYNOD_USER, SYNOD_PASSWORD, SYNOD_CACERT, SYNOD_CERT, SYNOD_KEY or
     SYNOD_TIMEOUT (such as `500ms`), or else from etcdctl's variables.

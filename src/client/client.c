@@ -13,7 +13,6 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#define TIMEOUT_MS 5000
 #define PROBE_MS_MIN 500
 #define CONNECT_MS 250 /* first connect timeout, if there is another endpoint */
 
@@ -389,6 +388,12 @@ void cluster_set_endpoints(struct synod_cluster *cluster, const struct grpc_endp
         connection->probe_ms = max_u64(timeout_ms / 5, PROBE_MS_MIN);
 }
 
+void client_fix_timeout(struct synod *client, uint64_t timeout_ms)
+{
+    client->timeout_ms = timeout_ms;
+    client->timeout_adapts = false;
+}
+
 void client_use_endpoints(struct synod *client, const struct grpc_endpoint *endpoints, size_t count)
 {
     struct synod_cluster *home = &client->home;
@@ -414,7 +419,8 @@ static bool configure(struct synod *client, const struct synod_config *config,
     char *rest = copy(client, config->user);
     client->user = strsep(&rest, ":");
     client->password = rest != NULL ? rest : copy(client, config->password);
-    client->timeout_ms = config->timeout_ms != 0 ? config->timeout_ms : TIMEOUT_MS;
+    client->timeout_ms = config->timeout_ms != 0 ? config->timeout_ms : CLIENT_TIMEOUT_MS;
+    client->timeout_adapts = config->timeout_ms == 0;
     client->fail_fast = config->fail_fast;
     if (!read_endpoints(client, config->endpoints, tls->trusted != NULL || tls->certificate != NULL,
                         error))

@@ -59,12 +59,15 @@ struct synod_cluster {
     struct synod_task *login; /* in progress; or NULL */
 };
 
+#define CLIENT_TIMEOUT_MS 5000
+
 struct synod {
     struct grpc_client grpc;
     struct synod_cluster home;
     struct grpc_endpoint *endpoints;
     size_t endpoints_count;
     uint64_t timeout_ms;
+    bool timeout_adapts; /* it is the default, which follows the distance */
     bool fail_fast;
     bool follows;     /* moved prefixes; false: every task stays at home */
     struct pool pool; /* copies of the config */
@@ -98,6 +101,8 @@ void client_run_once(struct synod *client, uint64_t until_ms);
 struct synod_cluster *client_cluster_of(const struct synod_task *task);
 /* Makes a task that has not run yet begin at this cluster, unless either is NULL. Returns it. */
 struct synod_task *client_send_to(struct synod_task *task, struct synod_cluster *cluster);
+/* Replaces the timeout of further tasks, which then no longer follows the distance. */
+void client_fix_timeout(struct synod *client, uint64_t timeout_ms);
 /* Sends further tasks to these endpoints, which are borrowed, after a new login. The caller must
  * have no task left. */
 void client_use_endpoints(struct synod *client, const struct grpc_endpoint *endpoints,

@@ -247,12 +247,29 @@ const struct synod_reply *task_take(struct synod_task *task)
     return &task->taken->view;
 }
 
+/* A first request takes up to ten round trips with TLS and a login, and more after a failover. */
+#define ROUND_TRIPS_A_TIMEOUT 20
+
+/* Sets the deadline at the first step, and extends it if the members prove to be distant. */
+static void update_deadline(struct synod_task *task)
+{
+    struct synod *client = task->client;
+    if (client->timeout_adapts)
+        client->timeout_ms =
+            max_u64(CLIENT_TIMEOUT_MS, ROUND_TRIPS_A_TIMEOUT * client->home.connection.distance_ms);
+    if (task->deadline_ms == 0)
+        task->deadline_ms = grpc_deadline(task_now(task), client->timeout_ms);
+    else if (task->deadline_ms != GRPC_NEVER && task->timeout_ms != 0 &&
+             task->timeout_ms < client->timeout_ms)
+        task->deadline_ms += client->timeout_ms - task->timeout_ms;
+    task->timeout_ms = max_u64(task->timeout_ms, client->timeout_ms);
+}
+
 void task_step(struct synod_task *task)
 {
     uint64_t now = task_now(task);
     list_remove(&task->run);
-    if (task->deadline_ms == 0)
-        task->deadline_ms = grpc_deadline(now, task->client->timeout_ms);
+    update_deadline(task);
     task_receive(task);
     if (!task->over && task->step != NULL)
         task->step(task);

@@ -96,6 +96,7 @@ struct synod_task {
     struct synod_task *(*give_back)(struct synod_task *task); /* set while it holds something */
     uint64_t held_until_ms;
     uint64_t deadline_ms; /* 0: the timeout, from its first step; GRPC_NEVER: none */
+    uint64_t timeout_ms;  /* the client's longest timeout since the first step */
     uint64_t attempt_ms;  /* time limit for one member, if there are others */
     bool patient;         /* keeps retrying despite fail_fast */
 

@@ -227,7 +227,7 @@ struct replica_stages {
 #define SHORT_FIRST_NS 100000  /* the first bucket of the short histograms */
 #define LONG_FIRST_NS 10000000 /* the first bucket of the long histograms */
 
-/* Counters of this incarnation. They are for metrics only, and affect no decision. */
+/* Counters of this incarnation. They are for metrics, except that read_leases.c reads `batches`. */
 struct replica_counts {
     uint64_t entries_seen;     /* proposed or received, including repeats */
     uint64_t entries_accepted; /* written to its log */

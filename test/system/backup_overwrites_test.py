@@ -104,6 +104,7 @@ def test(run):
     put_all(member, keys[:20])
     member.stop()
     member.start("--quota-backend-bytes", str(quota // 2))
+    cluster.wait_until("the channel has reconnected", lambda: member.status(60, patient=True))
     member.api.Range(api.RangeRequest(key=b"none"), timeout=60, wait_for_ready=True)
     backup, size = Backup(member), member.status(60).dbSize
     compact(member)

@@ -132,10 +132,14 @@ def farthest(run, check):
     cluster.wait_until("the status is healthy at 700 ms", lambda: synod(made, "status").returncode == 0)
     check("the leader has stayed", made.leader() is m1)
     made.place({("clients", member.name): 700 for member in made.members})
-    got = synod(made, "get", KEY.decode(), "--serializable", endpoints=",".join(f"{made.scheme}://{m.far_endpoint}" for m in made.members))
-    check("a client 700 ms away from all endpoints reads", "timed out" not in got.stderr and "not responding" not in got.stderr, got)
+    endpoints = ",".join(f"{made.scheme}://{member.far_endpoint}" for member in made.members)
+    for command in (["put", KEY.decode(), "far"], ["get", KEY.decode()], ["member", "list"], ["status"]):
+        got = synod(made, *command, endpoints=endpoints)
+        check(f"`{command[0]}` works 700 ms from all endpoints", got.returncode == 0, got)
     m1.kill()
     made.leader()
+    got = synod(made, "put", KEY.decode(), "far", endpoints=endpoints)
+    check("also if the first one is dead", got.returncode == 0, got)
     check("a killed leader is replaced at 700 ms", m2.api.Put(api.PutRequest(key=KEY), timeout=60).header.revision > 1)
     made.stop()
 
@@ -152,10 +156,23 @@ def joins(run, check):
     made.stop()
 
 
+def first_token(run, check):
+    made = run.cluster(proxied=True, name="token", plain=True).place({("m1", "m2"): 2, ("m1", "m3"): 700, ("m2", "m3"): 700}).start(90)
+    m1, _, m3 = made.members
+    made.make_leader(m1)
+    for words in (["user", "add", "root:secret"], ["user", "grant-role", "root", "root"], ["auth", "enable"]):
+        subprocess.run([run.binary, *words, "--endpoints", m1.client_url], env=run.environment(), capture_output=True, check=True)
+    cluster.wait_until("the distant member requires a login", lambda: m3.status(5, patient=True) is None)
+    token = m1.api.Authenticate(api.AuthenticateRequest(name="root", password="secret"), timeout=30).token
+    status = m3.api.Status(api.StatusRequest(), timeout=30, metadata=(("token", token),))
+    check("a distant member accepts the first token at once", status.leader != 0)
+    made.stop()
+
+
 def test(run):
     check = cluster.Checks()
     parts = [lambda mode=mode: faults(run, check, mode) for mode in ("lease", "local", "direct")]
-    parts += [lambda part=part: part(run, check) for part in (operator, farthest, joins)]
+    parts += [lambda part=part: part(run, check) for part in (operator, farthest, joins, first_token)]
     cluster.side_by_side(parts, 300)
     check.finish()
 

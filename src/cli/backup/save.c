@@ -199,7 +199,7 @@ void snapshot_report(struct session *session, const struct saved *saved)
     report.cluster_id = saved->cluster;
     report.covered_ms = saved->began_ms;
     report.sent_ms = log_wall_us() / 1000;
-    session->synod->timeout_ms = min_u64(session->timeout_ms, REPORT_TIMEOUT_MS);
+    client_fix_timeout(session->synod, min_u64(session->timeout_ms, REPORT_TIMEOUT_MS));
     if (saved->current)
         (void)session_try(session, &feed_report_method, &report.base);
 }

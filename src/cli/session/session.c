@@ -24,7 +24,8 @@ const struct option session_flags[] = {
      .help = "TLS: skip verification of the server's certificate (insecure)"},
     {"timeout", OPTION_DURATION, .preset = "5s", .env = "SYNOD_TIMEOUT",
      .env_other = "ETCDCTL_COMMAND_TIMEOUT", .minimum = 1000000,
-     .maximum = INT64_C(604800000000000), .help = "request timeout"},
+     .maximum = INT64_C(604800000000000),
+     .help = "request timeout; the default grows if the members are distant"},
     {"json", OPTION_BOOL, .help = "print JSON"},
     {"user", OPTION_STRING, .group = "Authentication", .env = "SYNOD_USER",
      .env_other = "ETCDCTL_USER", .hint = "NAME[:PASSWORD]",
@@ -73,7 +74,7 @@ static struct synod *client_of(const struct session *session, const struct optio
         .insecure = options_bool(options, "insecure-skip-tls-verify"),
         .user = session->login.name,
         .password = session->login.password,
-        .timeout_ms = (uint32_t)session->timeout_ms,
+        .timeout_ms = options_given(options, "timeout") ? (uint32_t)session->timeout_ms : 0,
         .fail_fast = true,
     };
     struct synod *client = NULL;

@@ -84,8 +84,9 @@ void session_resolve(struct session *session)
 
 void session_roster_open(struct session *session, struct roster *ret_roster)
 {
-    *ret_roster = (struct roster){&session->client.loop, session->client.grpc, session->timeout_ms,
-                                  .confidential = session->login.name[0] != '\0'};
+    *ret_roster =
+        (struct roster){&session->client.loop, session->client.grpc, session->synod->timeout_ms,
+                        .confidential = session->login.name[0] != '\0'};
     session_resolve(session);
     roster_open(ret_roster, session->endpoints, session->endpoints_count);
 }
@@ -104,7 +105,8 @@ struct target *targets_ask(struct session *session, const struct rpc_method *met
 {
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT; /* it has no fields */
     (void)session_login(session); /* if that fails, the members say why */
-    return targets_call(session, method, &request.base, session->timeout_ms, endpoints, count);
+    return targets_call(session, method, &request.base, session->synod->timeout_ms, endpoints,
+                        count);
 }
 
 struct target *targets_call(struct session *session, const struct rpc_method *method,

@@ -150,7 +150,7 @@ bool top_space(struct session *session, const struct options *options)
     request.depth = (uint32_t)options_number(options, "depth");
     request.limit = session->json ? 0 : ROWS;
     if (!options_given(options, "timeout"))
-        session->synod->timeout_ms = TIMEOUT_MS;
+        client_fix_timeout(session->synod, TIMEOUT_MS);
     if (session_try(session, &rpc_measure, &request.base) != EXIT_CODE_OK)
         return false;
     if (session->json)

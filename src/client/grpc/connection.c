@@ -95,6 +95,12 @@ static uint64_t probe_after_ms(const struct grpc_connection *connection)
     return has_no_alternative(connection) ? PROBE_MS : connection->probe_ms;
 }
 
+static void note_distance(struct grpc_connection *connection)
+{
+    uint64_t took_ms = min_u64(connection->client->now_ms - connection->step_ms, STEP_MS_MAX);
+    connection->distance_ms = max_u64(connection->distance_ms, took_ms);
+}
+
 bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
 {
     connection->read_ms = connection->client->now_ms;
@@ -104,6 +110,7 @@ bool connection_feed(struct grpc_connection *connection, struct bytes bytes)
                        nghttp2_session_mem_recv(connection->session, bytes.data, bytes.size)))
         return false;
     if (connection->state == GRPC_CONNECTING && connection->has_settings) {
+        note_distance(connection);
         connection->state = GRPC_READY;
         connection->reached = true;
         connection->failures = connection->refusals = connection->patience_ms = 0;
@@ -127,6 +134,7 @@ void connection_dialled(struct grpc_connection *connection)
 {
     connection->dialled_ms = connection->step_ms = connection->client->now_ms;
     connection->steps = 0;
+    connection->distance_ms = 0;
     wake_in(connection, step_timeout_ms(connection));
 }
 
@@ -137,13 +145,14 @@ static void note_step(struct grpc_connection *connection, uint64_t took_ms)
 
 void connection_advanced(struct grpc_connection *connection)
 {
-    if (connection->state != GRPC_CONNECTING || has_no_alternative(connection) ||
-        connection->steps == STEPS_MAX)
+    if (connection->state != GRPC_CONNECTING || connection->steps == STEPS_MAX)
         return;
+    note_distance(connection);
     note_step(connection, connection->client->now_ms - connection->step_ms);
     connection->step_ms = connection->client->now_ms;
     connection->steps++;
-    wake_in(connection, step_timeout_ms(connection));
+    if (!has_no_alternative(connection))
+        wake_in(connection, step_timeout_ms(connection));
 }
 
 /* If an earlier endpoint has answered late, this one may be as distant. */

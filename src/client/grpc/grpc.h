@@ -194,12 +194,13 @@ struct grpc_connection {
     enum grpc_connection_state state;
     char error[256]; /* where it last failed, and why */
     enum net_cause cause;
-    uint64_t failures;  /* in a row; 0 once a server has answered */
-    uint64_t failed_ms; /* when the first of them was */
-    uint64_t epoch;     /* failures ever */
-    uint64_t refusals;  /* the last failures in a row that were not timeouts */
-    bool reached;       /* it has been READY */
-    bool draining;      /* it relays and has received GOAWAY: start no further call */
+    uint64_t failures;    /* in a row; 0 once a server has answered */
+    uint64_t failed_ms;   /* when the first of them was */
+    uint64_t epoch;       /* failures ever */
+    uint64_t refusals;    /* the last failures in a row that were not timeouts */
+    uint64_t distance_ms; /* the slowest step of the last handshake, up to a second */
+    bool reached;         /* it has been READY */
+    bool draining;        /* it relays and has received GOAWAY: start no further call */
 
     /* Private. */
     struct nghttp2_session *session;

@@ -47,6 +47,15 @@ static enum refusal identify_token(struct call *call, struct bytes token)
     return user == NULL || login->who.revision < user->since ? REFUSAL_TOKEN_INVALID : REFUSAL_NONE;
 }
 
+bool access_token_is_ahead(struct call *call)
+{
+    const struct users *users = front_users(call->front);
+    if (call->stream.token.size == 0)
+        return false;
+    return call->login != NULL ? call->login->who.revision > users->revision
+                               : login_needs_secret(call->front);
+}
+
 /* Identifies the call's user by its token, or else by the client certificate. */
 static enum refusal identify(struct call *call)
 {
