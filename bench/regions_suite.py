@@ -3,6 +3,7 @@ import argparse
 import statistics
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import systems  # isort: skip (it puts the test harness on the path)
@@ -16,6 +17,8 @@ SITES = ("m1", "m2", "m3")
 LIMIT_MS = (70, 70, 140)  # one round trip to the nearest quorum
 SECONDS = 4
 PUTS_A_SECOND = 100
+PUTS_BESIDE_GETS = 50
+PREFIX = "config/"
 
 
 def median_ms(method: Any, request: Callable[[], Any], rate: int) -> float:
@@ -33,14 +36,25 @@ def median_ms(method: Any, request: Callable[[], Any], rate: int) -> float:
     return statistics.median(times) * 1000
 
 
+def get() -> Any:
+    return api.MESSAGES["RangeRequest"](key=PREFIX.encode() + b"k")
+
+
+def put() -> Any:
+    return api.MESSAGES["PutRequest"](key=b"other", value=b"v")
+
+
 def measure(made: Any) -> dict[str, float]:
     found = {}
     for member in made.members:
-        found[f"get_{member.name}"] = median_ms(member.api.Range, lambda: api.MESSAGES["RangeRequest"](key=b"k"), 10)
+        with ThreadPoolExecutor() as pool:
+            writes = pool.submit(median_ms, made.members[0].api.Put, put, PUTS_BESIDE_GETS)
+            found[f"get_{member.name}"] = median_ms(member.api.Range, get, 10)
+            writes.result()
     for member in made.members:
         for reader in made.members:  # an idle member gives up its follower lease
-            reader.api.Range(api.MESSAGES["RangeRequest"](key=b"k"), timeout=30)
-        found[f"put_{member.name}"] = median_ms(member.api.Put, lambda: api.MESSAGES["PutRequest"](key=b"k", value=b"v"), PUTS_A_SECOND)
+            reader.api.Range(get(), timeout=30)
+        found[f"put_{member.name}"] = median_ms(member.api.Put, put, PUTS_A_SECOND)
     return found
 
 
@@ -51,8 +65,8 @@ def start(run: cluster.Run, name: str, *flags: str) -> systems.EtcdLike:
 
 
 def regions(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
-    table = Table("regions", f"Medians in ms at each member, for 10 linearizable gets or {PUTS_A_SECOND} puts a second; m1 leads, 70 ms "
-                  "from m2 and 140 ms from m3, which are 200 ms apart",
+    table = Table("regions", f"Medians in ms at each member, for linearizable gets beside {PUTS_BESIDE_GETS} puts a second to another "
+                  f"key, and for {PUTS_A_SECOND} such puts a second; m1 leads, 70 ms from m2 and 140 ms from m3, which are 200 ms apart",
                   [("system", "system", ""), *((f"{kind}_{site}", f"{kind} {site}", ",.0f") for kind in ("get", "put") for site in SITES)])
     limits = {f"{kind}_{site}": ms for kind in ("get", "put") for site, ms in zip(SITES, LIMIT_MS, strict=True)}
     table.add(system="limit without leases", **limits)
@@ -63,7 +77,8 @@ def regions(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
             system.cluster.as_root("member", "acks", "direct")
             table.add(system="synod, direct acknowledgements", **measure(system.cluster))
         system.stop()
-    system = start(run, "synod", "--read-mode", "local")
-    table.add(system="synod, local reads", **measure(system.cluster))
-    system.stop()
+    for name, flag in (("local reads", "--read-mode=local"), ("local reads for the gets' prefix", f"--local-read-prefix={PREFIX}")):
+        system = start(run, "synod", flag)
+        table.add(system=f"synod, {name}", **measure(system.cluster))
+        system.stop()
     return [table]

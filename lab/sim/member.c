@@ -367,6 +367,7 @@ static uint8_t rank_of(const struct sim_member *m)
 static enum status open_replica(struct sim_member *m, struct text *error)
 {
     const struct sim_options *o = &m->sim->options;
+    struct sim_prefixes prefixes = sim_prefixes(m->sim, m->index);
     bool local = (o->local_reads >> m->index & 1) != 0;
     struct replica_config config = {.world = &m->world,
                                     .mem = &m->pool.mem,
@@ -381,8 +382,10 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                         o->slow_apply_ns > 0 ? slow_apply_allowance : NULL,
                                     .lease_ns = o->lease_ns,
                                     .lease_max_ns = o->lease_max_ns,
-                                    .lease_reads = o->lease_reads || local,
-                                    .local_reads = local,
+                                    .lease_reads = o->lease_reads || (local && prefixes.count == 0),
+                                    .local_reads = local || prefixes.count > 0,
+                                    .read_prefixes = prefixes.of,
+                                    .read_prefixes_count = prefixes.count,
                                     .staleness_ns = o->staleness_ns,
                                     .learners_max = 2,
                                     .quota_bytes = o->quota_bytes,

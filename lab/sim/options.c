@@ -119,6 +119,8 @@ static const struct field fields[] = {
     FLAG(lease_reads),
     WIDE(checkpoint_ns, 0, 1000 * SECONDS),
     NUMBER(local_reads, 0, (1 << SIM_MEMBERS_MAX) - 1),
+    NUMBER(prefixed, 0, (1 << SIM_MEMBERS_MAX) - 1),
+    NUMBER(prefix_choice, 0, 5),
     WIDE(staleness_ns, 0, 1000 * SECONDS),
     WIDE(snapshot_slots, 0, UINT64_MAX),
     WIDE(snapshot_bytes, 0, UINT64_MAX),
@@ -565,6 +567,14 @@ static void draw_automatic_leases(struct sim_options *o)
     o->lease_ns = min_u64(o->lease_ns, max_u64(o->regions != 0 ? 50 * MS : o->delay_ns, MS));
 }
 
+static void draw_prefixes(struct sim_options *o)
+{
+    struct prng prng = draw_stream(o->seed, 121);
+    if (o->local_reads != 0 && draw_percent(&prng, 60))
+        o->prefixed =
+            o->local_reads & (draw_percent(&prng, 70) ? UINT32_MAX : (uint32_t)prng_next(&prng));
+}
+
 static void draw_consul(struct sim_options *o)
 {
     struct prng prng = draw_stream(o->seed, 51);
@@ -652,6 +662,7 @@ void sim_options_draw(struct sim_options *options, uint16_t engine, uint64_t see
     draw_outage(options);
     draw_leader_pauses(options);
     draw_automatic_leases(options);
+    draw_prefixes(options);
     options->checkpoint_ns =
         draw_percent(&prng, 25) ? draw_logarithmic(&prng, 50 * MS, SECONDS) : 0;
 }

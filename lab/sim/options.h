@@ -127,6 +127,8 @@ struct sim_options {
     uint32_t adaptive;      /* machines that adapt their election timeout, a bit each */
     uint64_t slow_apply_ns; /* one entry in 16 blocks a member for up to this long */
     uint32_t local_reads;   /* machines that use follower read leases, a bit each */
+    uint32_t prefixed;      /* those whose leases usually cover only some prefixes (prefixes.c) */
+    uint32_t prefix_choice; /* all have that prefix, from 1; 0: each incarnation draws its own */
 
     /* Workload. */
     uint32_t clients;

@@ -168,10 +168,13 @@ void engine_on_down(struct member_watch *watch)
 
 /* --- Reads ----------------------------------------------------------------------------------- */
 
-static void read_asked(struct member_watch *watch, uint64_t token)
+/* Changed permissions and compactions have no revision, so `complete` does not include them. */
+static void read_asked(struct member_watch *watch, uint64_t token, bool covered)
 {
+    const struct oracle *o = watch->oracle;
     watch->reads[token % READS_REMEMBERED].token = token;
-    watch->reads[token % READS_REMEMBERED].floor = watch->oracle->complete;
+    watch->reads[token % READS_REMEMBERED].floor = covered ? o->truth->slot : o->complete;
+    watch->reads[token % READS_REMEMBERED].covered = covered;
 }
 
 static void check_index(struct member_watch *watch, uint64_t token, uint64_t slot)
@@ -180,6 +183,8 @@ static void check_index(struct member_watch *watch, uint64_t token, uint64_t slo
     if (watch->reads[token % READS_REMEMBERED].token != token)
         return;
     uint64_t floor = watch->reads[token % READS_REMEMBERED].floor;
+    if (watch->reads[token % READS_REMEMBERED].covered)
+        floor = truth_last_affecting(o->truth, sim_prefixes(o->sim, watch->index), slot, floor);
     if (slot < floor && sim_oracle_on(o->sim, "index"))
         sim_violation(o->sim, "index",
                       "member %u may read at slot %llu, but slot %llu was complete before",
@@ -204,7 +209,7 @@ void engine_on_input(struct member_watch *watch, const struct input *input)
     else if (input->kind == INPUT_DURABLE)
         promise_durable(watch, input->lsn.value);
     else if (input->kind == INPUT_READ)
-        read_asked(watch, input->token);
+        read_asked(watch, input->token, input->covered);
 }
 
 void engine_on_effect(struct member_watch *watch, const struct effect *effect)

@@ -29,6 +29,13 @@ void truth_put(struct truth *truth, const struct put *put);
 void truth_delete(struct truth *truth, const struct key_range *range);
 void truth_txn(struct truth *truth, const struct txn *txn);
 
+/* --- prefixes.c ------------------------------------------------------------------------------ */
+
+/* The last slot above `after`, and at most `upto`, that can change the result of a read within the
+ * prefixes; `after` if there is none. */
+uint64_t truth_last_affecting(const struct truth *truth, struct sim_prefixes prefixes,
+                              uint64_t after, uint64_t upto);
+
 /* --- oracle.c -------------------------------------------------------------------------------- */
 
 #define READS_REMEMBERED 64u /* pending read index requests at one member */
@@ -49,7 +56,8 @@ struct member_watch {
     bool ballot_known;
     struct {
         uint64_t token;
-        uint64_t floor; /* the answer may not be below this slot */
+        uint64_t floor; /* the answer may not be below this slot, */
+        bool covered;   /* unless the slots between do not affect the member's prefixes */
     } reads[READS_REMEMBERED];
 
     /* `released` and the durable promise survive restarts, until the disk is wiped. */

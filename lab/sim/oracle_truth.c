@@ -370,6 +370,7 @@ static void apply_command(struct truth *t, const struct command *command)
         return;
     if (models[SERVICE_OF(command->kind)] != NULL)
         models[SERVICE_OF(command->kind)](t, command);
+    t->access_changes += command->kind == COMMAND_USERS || command->kind == COMMAND_ERA;
     close_revision(t);
     if (t->on_command != NULL)
         t->on_command(t->command_owner, command);
@@ -429,6 +430,7 @@ void truth_apply(struct truth *t, uint64_t slot, struct bytes entry, uint64_t no
                                          .entry = hash,
                                          .revision = t->revision,
                                          .compacted = t->compacted,
+                                         .access_changes = t->access_changes,
                                          .keys = t->keys_live,
                                          .leases = t->leases_live};
     t->slot = slot;

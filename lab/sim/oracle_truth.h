@@ -56,7 +56,8 @@ struct truth_slot {
     uint64_t entry; /* of this one */
     int64_t revision;
     int64_t compacted;
-    uint32_t keys; /* that exist */
+    uint32_t access_changes; /* commands so far that may have changed users, roles or members */
+    uint32_t keys;           /* that exist */
     uint32_t leases;
 };
 
@@ -91,6 +92,7 @@ struct truth {
     uint64_t slot;
     int64_t revision;
     int64_t compacted;
+    uint32_t access_changes;
     uint32_t keys_live;
     uint32_t leases_live;
     uint32_t open; /* events of the open revision */

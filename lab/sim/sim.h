@@ -85,6 +85,13 @@ uint64_t sim_now_at(const struct sim *sim, uint32_t index);
 /* Increases with each boot. A request to an earlier incarnation has an unknown outcome. */
 uint64_t sim_incarnation(const struct sim *sim, uint32_t index);
 
+struct sim_prefixes {
+    const char *const *of;
+    uint32_t count;
+};
+/* The prefixes that the machine's current incarnation reads locally (prefixes.c). */
+struct sim_prefixes sim_prefixes(const struct sim *sim, uint32_t index);
+
 /* Fails the run, which then ends soon. Only the first violation is recorded. `oracle` is a stable
  * short name, such as "agreement". */
 void sim_violation(struct sim *sim, const char *oracle, const char *format, ...)

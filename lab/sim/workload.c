@@ -344,7 +344,9 @@ static void ask_hand_over(struct ask *ask)
     case ASK_READ:
     case ASK_TXN_READ:
         request_init(&ask->request, ask->kind == ASK_READ ? on_read : on_txn_read);
-        replica_read(replica, &ask->request);
+        ask->covered = ask->kind == ASK_READ ? replica_covers_query(replica, &ask->command.range)
+                                             : replica_covers_txn(replica, &ask->command.txn);
+        (ask->covered ? replica_read_covered : replica_read)(replica, &ask->request);
         break;
     case ASK_GRANT:
     case ASK_REVOKE:

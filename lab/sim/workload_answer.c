@@ -290,6 +290,14 @@ static bool ask_read_holds(struct ask *ask)
     return false;
 }
 
+/* The revision at which the history has a read. A covered one may report a lower revision than
+ * clients have seen, but its result must hold at theirs too. */
+static int64_t revision_in_history(const struct ask *ask, int64_t reported)
+{
+    int64_t seen = truth_at_slot(ask->workload->truth, ask->complete)->revision;
+    return ask->covered && seen > reported ? seen : reported;
+}
+
 void on_read(struct request *request, enum status status, const struct result *result)
 {
     struct ask *ask = container_of(request, struct ask, request);
@@ -303,9 +311,17 @@ void on_read(struct request *request, enum status status, const struct result *r
         arena_reset(&w->scratch);
         return;
     }
+    if (refusal == REFUSAL_FUTURE_REVISION &&
+        query->revision <= truth_at_slot(w->truth, ask->complete)->revision)
+        workload_violation(w, "answer",
+                           "a revision that clients have seen is refused as a future one", ask,
+                           query->revision, (int64_t)ask->complete);
     if (ask_answered(ask, status, refusal)) {
         int64_t revision = store_revision(workload_store(w, ask->index));
-        note_found(w, history_ok(w->history, ask->history, ++w->clock, revision, true), &found);
+        note_found(w,
+                   history_ok(w->history, ask->history, ++w->clock,
+                              revision_in_history(ask, revision), true),
+                   &found);
         oracle_complete(w->oracle, revision);
         if (found.kvs_count > 0 && query->revision == 0)
             client_saw(w, ask->client, &found.kvs[found.kvs_count - 1]);
@@ -363,6 +379,7 @@ void on_txn_read(struct request *request, enum status status, const struct resul
         return;
     }
     if (ask_answered(ask, status, read.refusal)) {
+        read.revision = revision_in_history(ask, read.revision);
         note_written(ask, &read);
         oracle_complete(w->oracle, read.revision);
     }

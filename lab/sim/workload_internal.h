@@ -53,6 +53,7 @@ struct ask {
     uint64_t call_ns;
     bool submitting;   /* inside the submit call, where a failure is definite */
     bool waiting;      /* not submitted yet, because its member is paused */
+    bool covered;      /* it reads within its member's prefixes */
     bool recorded;     /* it is in the history */
     uint32_t history;  /* its index there */
     uint64_t complete; /* the highest slot that clients had seen when it began */

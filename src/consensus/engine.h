@@ -47,8 +47,8 @@ enum input_kind {
     INPUT_START,   /* ends the boot, always as a follower: leading needs a new ballot */
     INPUT_TIME,    /* `now` has reached wake() */
     INPUT_MESSAGE, /* from, header, entry */
-    INPUT_PROPOSE, /* entry, token; only where capacity() > 0, otherwise it is rejected */
-    INPUT_READ,    /* token: at which slot is a linearizable read safe? */
+    INPUT_PROPOSE, /* entry, token, spared; only where capacity() > 0, otherwise it is rejected */
+    INPUT_READ,    /* token, covered: at which slot is a linearizable read safe? */
     INPUT_DURABLE, /* every record up to and including lsn is durable */
     /* Slot, header, entry: a chosen entry fetched from a peer, with the header of the ENTRY record
      * in that peer's log. */
@@ -92,6 +92,9 @@ uint64_t engine_excused_silence(const void *engine);
 /* The last time at which a phase 2 quorum was heard, of members that hear this one; 0 if there is
  * none. This member counts as heard `now`. */
 uint64_t engine_quorum_heard(const void *engine, uint64_t now);
+/* The scope of the follower lease that member `index` holds from this one. Empty if it holds none,
+ * or one for all data. Valid until the next step. */
+struct bytes engine_lease_scope(const void *engine, uint32_t index);
 
 struct input {
     enum input_kind kind;
@@ -100,7 +103,10 @@ struct input {
     uint16_t node;
     bool up;
     bool lost_state;
+    bool covered; /* the read is within engine_config.lease_scope */
     uint8_t type;
+    member_set
+        spared; /* the entry affects nothing within the engine_lease_scope of these members */
     struct slow_entry slow; /* on any input */
     member_set sick;        /* on any input: a hint that these members are too slow to wait for */
     member_set slow_disks;  /* on any input: a hint that the syncs of these members take long */
@@ -219,7 +225,10 @@ struct engine_config {
     uint64_t lease_max_ns;
     bool lease_reads; /* as leader, read under a lease of that length instead of asking a quorum */
     bool local_reads; /* as follower, read under a follower lease (quorum_lease.h) */
-    bool direct_acks; /* direct acknowledgements, set by the era (quorum/quorum.h) */
+    /* The part of the data that this lease covers, which only hosts interpret; NULL: all. It
+     * outlives the engine. */
+    struct blob *lease_scope;
+    bool direct_acks;     /* direct acknowledgements, set by the era (quorum/quorum.h) */
     uint32_t lease_drift; /* maximum drift of any clock from true time, in parts per million */
     uint64_t seed;
 };

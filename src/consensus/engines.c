@@ -75,6 +75,11 @@ uint64_t engine_excused_silence(const void *engine)
     return peers_excused_silence(engine);
 }
 
+struct bytes engine_lease_scope(const void *engine, uint32_t index)
+{
+    return blob_bytes(((const struct local *)engine)->peers[index].lease_scope);
+}
+
 uint64_t engine_quorum_heard(const void *engine, uint64_t now)
 {
     const struct local *my = engine;

@@ -127,6 +127,17 @@ struct command {
     };
 };
 
+/* The operations of both branches, as one list. */
+static inline uint32_t txn_size(const struct txn *txn)
+{
+    return txn->success_count + txn->failure_count;
+}
+
+static inline const struct command *txn_at(const struct txn *txn, uint32_t i)
+{
+    return i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
+}
+
 /* The limit for a key or a value, far above what any front end accepts. */
 #define COMMAND_BYTES_MAX ((size_t)128 * 1024 * 1024)
 /* The nesting depth of transactions. The maximum is what etcd's 128 operations allow. Below

@@ -131,17 +131,6 @@ void code_cluster(struct codec *c, struct machine *machine, uint16_t format);
 /* operation/: PUT, DELETE, RANGE and TXN. These functions implement their command types
  * (service.h), and serve other services whose commands carry a transaction. */
 
-/* The operations of both branches, as one list. */
-static inline uint32_t txn_size(const struct txn *txn)
-{
-    return txn->success_count + txn->failure_count;
-}
-
-static inline const struct command *txn_at(const struct txn *txn, uint32_t i)
-{
-    return i < txn->success_count ? &txn->success[i] : &txn->failure[i - txn->success_count];
-}
-
 /* Encodes or decodes the fields for command->kind, which must be set and is not encoded here. */
 void code_operation(struct codec *c, struct command *command);
 /* `depth` is the number of enclosing transactions. */

@@ -13,6 +13,10 @@
 #include "service/local/part.h"
 #include "world/packer.h"
 
+_Static_assert(MEMBER_READ_PREFIXES_MAX == READ_PREFIXES_MAX &&
+                   MEMBER_READ_PREFIX_SIZE_MAX == READ_PREFIX_SIZE_MAX,
+               "the replica's limits");
+
 /* With few descriptors, unauthenticated connections to the peer port must leave enough for the
  * journal. */
 #define DESCRIPTORS_PER_UNKNOWN_PEER 16
@@ -260,6 +264,8 @@ static bool open_replica(struct local_member *m)
         .lease_max_ns = c->lease_max_ns,
         .lease_reads = c->lease_reads,
         .local_reads = c->local_reads,
+        .read_prefixes = c->read_prefixes.of,
+        .read_prefixes_count = (uint32_t)c->read_prefixes.count,
         .staleness_ns = c->staleness_ns,
         .uncertainty_ms = c->uncertainty_ms,
         .learners_max = c->learners_max,

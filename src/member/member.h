@@ -74,6 +74,9 @@ enum member_outcome {
     MEMBER_FAILED,
 };
 
+#define MEMBER_READ_PREFIXES_MAX 16
+#define MEMBER_READ_PREFIX_SIZE_MAX 128
+
 /* Strings and lists are borrowed until the member has stopped. The owner checks the range of each
  * number. Fields without a comment are passed to replica_config or front_config, which explain them
  * and their defaults. */
@@ -114,6 +117,7 @@ struct member_config {
     uint64_t lease_max_ns;
     bool lease_reads;
     bool local_reads;
+    struct string_list read_prefixes;
     bool checkpoint_consent;
     uint64_t checkpoint_ns;
     uint64_t staleness_ns;

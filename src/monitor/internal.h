@@ -28,8 +28,7 @@ struct sample {
 struct load {
     uint64_t reads;
     uint64_t writes;
-    uint64_t rounds;
-    uint64_t local_rounds;
+    uint64_t local_reads;
 };
 
 struct monitor {
@@ -104,6 +103,8 @@ void regions_measure(struct monitor *m);
 /* Returns the round trips, and describes them in `line`. NULL if all members are near. */
 json_t *regions_round_trips(const struct monitor *m, struct text *line);
 void regions_describe_reads(const struct monitor *m, struct text *line);
+/* Does any member have --local-read-prefix? */
+bool regions_have_prefixes(const struct monitor *m);
 /* Describes a setting that the planner expects to be much faster. False if there is none. */
 bool regions_advise(const struct monitor *m, struct text *what, struct text *advice);
 

@@ -13,15 +13,15 @@
 void regions_measure(struct monitor *m)
 {
     const struct replica_counts *counts = &m->status.counts;
-    struct load now = {counts->reads, counts->writes, counts->read_rounds,
-                       counts->read_rounds_local};
+    struct load now = {counts->reads, counts->writes, counts->reads_local};
     struct load *then = &m->loads[m->samples_count % PLAN_LOAD_S];
-    uint64_t rounds = max_u64(now.rounds - then->rounds, 1);
-    m->own.read_mode = 1U + m->status.lease_reads + m->status.local_reads;
+    m->own.local_read_prefixes = m->status.read_prefixes_count;
+    m->own.read_mode =
+        1U + m->status.lease_reads + (m->status.local_reads && m->own.local_read_prefixes == 0);
     m->own.recent_reads = now.reads - then->reads;
     m->own.recent_writes = now.writes - then->writes;
     m->own.local_reads_percent =
-        min_u64((now.local_rounds - then->local_rounds) * 100 / rounds, 100);
+        (now.local_reads - then->local_reads) * 100 / max_u64(m->own.recent_reads, 1);
     *then = now;
 }
 
@@ -81,6 +81,14 @@ json_t *regions_round_trips(const struct monitor *m, struct text *line)
     return pairs;
 }
 
+bool regions_have_prefixes(const struct monitor *m)
+{
+    bool found = false;
+    for (uint32_t i = 0; i < m->view.configuration->count; i++)
+        found |= m->view.members[i].reported && m->view.members[i].report.local_read_prefixes != 0;
+    return found;
+}
+
 void regions_describe_reads(const struct monitor *m, struct text *line)
 {
     const struct view *view = &m->view;
@@ -94,7 +102,8 @@ void regions_describe_reads(const struct monitor *m, struct text *line)
         const struct report *report = &member->report;
         if (!member->reported || !report_is_complete(report))
             continue;
-        if (report->read_mode == 1 + PLAN_QUORUM && report->local_reads_percent == 0) {
+        if (report->read_mode == 1 + PLAN_QUORUM && report->local_reads_percent == 0 &&
+            report->local_read_prefixes == 0) {
             by_quorum |= MEMBER_BIT(i);
             continue;
         }
@@ -105,6 +114,9 @@ void regions_describe_reads(const struct monitor *m, struct text *line)
             text_add(line, "idle");
         else
             text_print(line, "%" PRIu64 "%%", report->local_reads_percent);
+        if (report->local_read_prefixes != 0)
+            text_print(line, " (%" PRIu64 " prefix%s)", report->local_read_prefixes,
+                       report->local_read_prefixes > 1 ? "es" : "");
         missed |= report->read_mode == 1 + PLAN_LOCAL && report->recent_reads >= REQUESTS_MIN &&
                   report->local_reads_percent < PERCENT_LOCAL;
     }
@@ -161,7 +173,9 @@ static bool take_layout(const struct monitor *m, struct plan_world *world,
         return false;
     world->count = layout->count;
     for (uint32_t a = 0; a < layout->count; a++) {
-        if (!view->members[a].reported || view->members[a].report.read_mode != m->own.read_mode)
+        const struct report *report = &view->members[a].report;
+        if (!view->members[a].reported || report->read_mode != m->own.read_mode ||
+            report->local_read_prefixes != 0)
             return false;
         layout->sites[a] = a;
         for (uint32_t b = 0; b < layout->count; b++) {

@@ -91,6 +91,7 @@ static const struct {
     {FIGURE(recent_reads)},
     {FIGURE(recent_writes)},
     {FIGURE(local_reads_percent)},
+    {FIGURE(local_read_prefixes)},
 };
 
 const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)

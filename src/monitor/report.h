@@ -133,7 +133,8 @@ struct report {
     uint64_t read_mode;             /* 1: quorum, 2: lease, 3: local */
     uint64_t recent_reads; /* linearizable ones. This and the next two: in the last PLAN_LOAD_S */
     uint64_t recent_writes;
-    uint64_t local_reads_percent; /* of its read rounds, those that a lease answered at once */
+    uint64_t local_reads_percent; /* of those reads, the ones that a lease answered at once */
+    uint64_t local_read_prefixes; /* their number. `read_mode` then applies to the other keys */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

@@ -263,10 +263,12 @@ static void add_limits(struct summary *s)
 static void add_distances(struct summary *s)
 {
     json_t *round_trips = regions_round_trips(s->monitor, &s->line);
-    if (round_trips == NULL)
+    if (round_trips != NULL) {
+        json_object_set_new(s->document, "round_trips", round_trips);
+        end_line(s, "round_trips", "Round trips", LEVEL_OK);
+    } else if (!regions_have_prefixes(s->monitor)) {
         return;
-    json_object_set_new(s->document, "round_trips", round_trips);
-    end_line(s, "round_trips", "Round trips", LEVEL_OK);
+    }
     regions_describe_reads(s->monitor, &s->line);
     end_line(s, "reads", "Local reads", say_unreported(s));
 }

@@ -67,11 +67,13 @@ struct replica_config {
     uint8_t rank;             /* see quorum/quorum.h */
     uint64_t heartbeat_ns;
     uint64_t election_ns;
-    bool adaptive;           /* the election timeout follows the measured delays and distances */
-    uint64_t lease_ns;       /* the longest read lease that this member grants a leader; 0: none */
-    uint64_t lease_max_ns;   /* the lease follows the distance up to this length; 0: it is fixed */
-    bool lease_reads;        /* as leader, it serves reads under such leases */
-    bool local_reads;        /* as follower, it serves reads under a follower read lease */
+    bool adaptive;         /* the election timeout follows the measured delays and distances */
+    uint64_t lease_ns;     /* the longest read lease that this member grants a leader; 0: none */
+    uint64_t lease_max_ns; /* the lease follows the distance up to this length; 0: it is fixed */
+    bool lease_reads;      /* as leader, it serves reads under such leases */
+    bool local_reads;      /* as follower, it serves reads under a follower read lease */
+    const char *const *read_prefixes; /* that lease covers only these, if there are any */
+    uint32_t read_prefixes_count;
     uint64_t staleness_ns;   /* the maximum age of a serializable read; 0: unlimited */
     uint16_t uncertainty_ms; /* of the wall clock; 0: the world's estimate */
     uint32_t learners_max;   /* not counting those that await promotion; 0: one */

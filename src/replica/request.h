@@ -103,6 +103,13 @@ void replica_submit_together(struct replica *replica, struct request *const *req
 /* A linearizable read. Completes with OK once the local state has every write that was complete
  * when this was called. Read the state inside `done`. */
 void replica_read(struct replica *replica, struct request *request);
+#define READ_PREFIXES_MAX 16
+#define READ_PREFIX_SIZE_MAX 128
+/* Is the read wholly inside one of the prefixes that this member reads locally? */
+bool replica_covers_query(const struct replica *replica, const struct range_query *query);
+bool replica_covers_txn(const struct replica *replica, const struct txn *txn);
+/* replica_read for such a read. The state may lack complete writes outside the prefixes. */
+void replica_read_covered(struct replica *replica, struct request *request);
 /* May anything be answered from the local state? OK, or the first reason that applies:
  *   CORRUPT      The state differs from the majority's. This is final.
  *   CATCHING_UP  The member is new or has lost its data, and may lack writes that were complete
@@ -238,12 +245,12 @@ struct replica_counts {
     uint64_t writes; /* commands, without keep-alives, clock ticks and administration */
     uint64_t proposals_failed;
     uint64_t reads;
+    uint64_t reads_local; /* answered at once, under a lease */
     uint64_t reads_failed;
     uint64_t read_rounds;
-    uint64_t read_rounds_local; /* answered at once, under a lease */
-    uint64_t read_rounds_slow;  /* over 500 ms */
-    uint64_t heartbeats_late;   /* the leader woke more than a heartbeat interval late */
-    uint64_t compacted_ms;      /* when the last compaction ended, since 1970; 0: never */
+    uint64_t read_rounds_slow; /* over 500 ms */
+    uint64_t heartbeats_late;  /* the leader woke more than a heartbeat interval late */
+    uint64_t compacted_ms;     /* when the last compaction ended, since 1970; 0: never */
     struct replica_stages stages;
     struct histogram batch_commands;    /* commands per batch; first bucket 1 */
     struct histogram commit_ns;         /* from submit to applied; short */
@@ -293,8 +300,9 @@ struct replica_status {
     uint64_t ballots_burned;
     uint64_t election_ns; /* the election timeout, which may follow the distance */
     uint64_t lease_ns;    /* the read lease, likewise */
-    bool lease_reads;     /* this and the next: as in replica_config */
+    bool lease_reads;     /* this and the next two: as in replica_config */
     bool local_reads;
+    uint32_t read_prefixes_count;
     uint64_t leaderless_ns; /* how long no leader has been known; 0: there is one */
     uint64_t disk_wait_ns;  /* how long records have waited without any becoming durable */
     uint64_t slow_ns;       /* as in struct replica_peer */

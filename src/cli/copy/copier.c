@@ -82,6 +82,7 @@ int64_t copier_revision(struct copier *c, struct session *side)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.key = c->range.key;
+    request.count_only = true; /* so that --local-read-prefix does not apply */
     const Etcdserverpb__RangeResponse *response =
         copier_ask(c, side, range_method(c, side), &request.base);
     return response != NULL && response->header != NULL ? response->header->revision : 0;

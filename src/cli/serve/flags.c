@@ -176,6 +176,13 @@ const struct option serve_flags[] = {
              "reads with a quorum. lease: the leader holds a lease (--read-lease), during which no "
              "other member can lead. local: as lease, and this member also reads locally as a "
              "follower, so every write waits for it"},
+    {"local-read-prefix", OPTION_LIST, .hint = "PREFIX,...",
+     .help =
+         "read the keys under these prefixes locally; only writes to them wait for this member. "
+         "Can be repeated: at most 16 prefixes of 128 bytes. Needs clock drift below 1%. The "
+         "revision in the header of such a read can be below that of a completed write to other "
+         "keys. So these keys must not be used by Kubernetes, or by a client that reads other keys "
+         "at that revision, as etcd's STM does"},
     {"read-lease", OPTION_DURATION, .preset = "100ms", .minimum = INT64_C(10000000),
      .maximum = INT64_C(50000000000), .hint = "DURATION",
      .help = "duration of a read lease; failover can take this much longer. If not set, it is four "

@@ -57,6 +57,28 @@ static bool check_timing(struct serve *s)
     return true;
 }
 
+static bool check_read_prefixes(struct serve *s)
+{
+    const struct string_list *prefixes = &s->config.read_prefixes;
+    struct bytes registry = bytes_text("/registry/");
+    if (prefixes->count > MEMBER_READ_PREFIXES_MAX)
+        return text_fail(
+            &s->error, "--local-read-prefix takes at most %d prefixes; use fewer and shorter ones",
+            MEMBER_READ_PREFIXES_MAX);
+    for (size_t i = 0; i < prefixes->count; i++) {
+        struct bytes prefix = bytes_text(prefixes->of[i]);
+        if (prefix.size == 0 || prefix.size > MEMBER_READ_PREFIX_SIZE_MAX)
+            return text_fail(&s->error, "each --local-read-prefix must have from 1 to %d bytes",
+                             MEMBER_READ_PREFIX_SIZE_MAX);
+        if (bytes_begin(prefix, registry) || bytes_begin(registry, prefix))
+            return text_fail(&s->error,
+                             "--local-read-prefix must not overlap /registry/, because Kubernetes "
+                             "would then miss writes; "
+                             "remove that prefix, or use --read-mode local without any prefix");
+    }
+    return true;
+}
+
 struct member_bootstrap serve_bootstrap_settings(const struct options *options)
 {
     const char *name = options_string(options, "name");
@@ -96,7 +118,8 @@ static void read_replica(struct serve *s)
     /* Members that lose their data wait for this long, so no release may raise it. */
     c->lease_max_ns = options_given(o, "read-lease") ? 0 : 3 * SECOND;
     c->lease_reads = !flag_is(s, "read-mode", "quorum");
-    c->local_reads = flag_is(s, "read-mode", "local");
+    c->read_prefixes = list_of(o, "local-read-prefix");
+    c->local_reads = flag_is(s, "read-mode", "local") || c->read_prefixes.count > 0;
     if (serve_lease_checkpoints(s))
         c->checkpoint_ns = (uint64_t)options_duration_ns(o, "lease-checkpoint-interval");
     c->checkpoint_consent = options_given(o, "lease-checkpoint-interval");
@@ -399,6 +422,6 @@ bool serve_settings_read(struct serve *s)
     read_replica(s);
     read_tls(s);
     read_consul(s);
-    return read_fronts(s) && read_zookeeper(s) && check_timing(s) && read_compaction(s) &&
-           read_tokens(s) && read_root_hash(s) && read_deployment(s);
+    return read_fronts(s) && read_zookeeper(s) && check_timing(s) && check_read_prefixes(s) &&
+           read_compaction(s) && read_tokens(s) && read_root_hash(s) && read_deployment(s);
 }

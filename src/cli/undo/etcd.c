@@ -55,10 +55,12 @@ static struct pages open_pages(struct undo *undo, int64_t revision)
 static void open_keys(struct undo *undo)
 {
     struct etcd_keys *keys = undo->state = allocated(calloc(1, sizeof *keys));
-    struct key_state first = {.key = bytes_pb(undo->range.key)};
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = undo->range.key;
+    request.count_only = true; /* so that --local-read-prefix does not apply */
     arena_init(&keys->arena, cli_mem());
     arena_init(&keys->deleted.arena, cli_mem());
-    undo_fail(undo, read_key(undo, &first));
+    undo_fail(undo, try_patiently(undo->session, &rpc_range, &request.base));
     if (undo->code != EXIT_CODE_OK)
         return;
     const Etcdserverpb__RangeResponse *response = session_response(undo->session);

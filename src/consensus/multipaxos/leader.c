@@ -64,6 +64,7 @@ void multipaxos_on_propose(void *engine, const struct input *input, struct effec
         return;
     }
     multipaxos_propose(p, p->next_slot++, input->entry, fx);
+    window_note_spared(&p->log, p->next_slot - 1, input);
 }
 
 void multipaxos_on_accepted(struct multipaxos *p, struct peer *peer,

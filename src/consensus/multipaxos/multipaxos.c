@@ -72,13 +72,13 @@ struct read_index_view multipaxos_reads(const struct multipaxos *p)
 {
     uint64_t last = p->variant->last != NULL ? p->variant->last(p) : p->log.last;
     return (struct read_index_view){
-        &p->my, &p->election, multipaxos_ready(p), p->log.delivered_upto, last, read_send};
+        &p->my, &p->election, multipaxos_ready(p), p->log.delivered_upto, last, read_send, &p->log};
 }
 
 static void multipaxos_on_read(void *engine, const struct input *input, struct effects *fx)
 {
     struct multipaxos *p = engine;
-    read_index_ask(&p->reads, multipaxos_reads(p), input->token, fx);
+    read_index_ask(&p->reads, multipaxos_reads(p), input, fx);
 }
 
 static void read_receive(struct multipaxos *p, struct peer *peer,
@@ -127,6 +127,7 @@ void multipaxos_release(void *engine)
 {
     struct multipaxos *p = engine;
     window_release(&p->log);
+    local_release(&p->my);
 }
 
 void multipaxos_on_start(void *engine, const struct input *input, struct effects *fx)

@@ -47,6 +47,7 @@ void raft_on_propose(void *engine, const struct input *input, struct effects *fx
         return;
     }
     raft_append(p, p->term, input->entry, fx);
+    window_note_spared(&p->log, p->log.last, input);
 }
 
 void raft_on_appended(struct raft *p, struct peer *peer, const struct raft_message *message)

@@ -57,13 +57,13 @@ static void read_send(const struct local *my, uint16_t to, const struct read_ind
 struct read_index_view raft_reads(const struct raft *p)
 {
     return (struct read_index_view){&p->my,      &p->election, raft_ready(p), p->history.commit,
-                                    p->log.last, read_send};
+                                    p->log.last, read_send,    &p->log};
 }
 
 static void raft_on_read(void *engine, const struct input *input, struct effects *fx)
 {
     struct raft *p = engine;
-    read_index_ask(&p->reads, raft_reads(p), input->token, fx);
+    read_index_ask(&p->reads, raft_reads(p), input, fx);
 }
 
 static void read_receive(struct raft *p, struct peer *peer, const struct raft_message *message,
@@ -108,6 +108,7 @@ static void raft_release(void *engine)
 {
     struct raft *p = engine;
     window_release(&p->log);
+    local_release(&p->my);
 }
 
 static void raft_on_start(void *engine, const struct input *input, struct effects *fx)

@@ -90,6 +90,19 @@ uint64_t local_lease_for(const struct local *my, uint64_t round_trip_ns)
     return max_u64(unit, min_u64(length, min_u64(my->config.lease_max_ns, my->config.election_ns)));
 }
 
+void peer_set_lease_scope(struct peer *peer, struct blob *scope)
+{
+    blob_keep(scope);
+    blob_drop(peer->lease_scope);
+    peer->lease_scope = scope;
+}
+
+void local_release(struct local *my)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        peer_set_lease_scope(&my->peers[i], NULL);
+}
+
 void peer_asks_for_lease(const struct local *my, struct peer *peer, uint64_t length_ns)
 {
     if (length_ns == 0 || length_ns > my->config.lease_max_ns)
@@ -121,7 +134,8 @@ static uint64_t lease_wanted(const struct local *my)
     peers_each (peer, my)
         if (!local_passed(my, peer->lease_asked_ns, my->config.election_ns))
             asked = max_u64(asked, peer->lease_ns);
-    if (my->config.lease_max_ns == 0 || (asked == 0 && !my->config.lease_reads))
+    bool reads = my->config.lease_reads || my->config.local_reads;
+    if (my->config.lease_max_ns == 0 || (asked == 0 && !reads))
         return 0;
     bool near = local_lease_for(my, peers_distance(my)) == my->config.lease_ns;
     return max_u64(asked, local_lease_for(my, near ? 0 : confirmation_distance(my)));

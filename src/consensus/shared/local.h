@@ -35,6 +35,7 @@ struct peer {
     uint64_t reads_locally_ns; /* when it last reported local reads; 0: never */
     uint64_t lease_ns;         /* the read lease or follower lease that it last asked for, */
     uint64_t lease_asked_ns;   /* and when; 0: never */
+    struct blob *lease_scope;  /* of the follower lease that it holds; NULL: none, or all data */
     uint64_t stamp;            /* its clock in its last heartbeat */
     uint64_t stamp_ns;         /* when that heartbeat arrived */
     uint64_t round_trip_ns;
@@ -75,6 +76,7 @@ struct local {
  * mismatch with entries fetched since from other members is not a conflict. */
 void local_told(struct local *my, uint64_t upto);
 void local_init(struct local *my, const struct engine_config *config);
+void local_release(struct local *my);
 /* When this incarnation (run of the process) started. Call it on INPUT_START. */
 uint64_t local_alive(const struct local *my);
 /* The peer with that node number; NULL for an unknown node and for this member. */
@@ -91,6 +93,9 @@ uint64_t local_quorum_slot(const struct local *my, const uint64_t held[MEMBERS_M
 bool local_may_add(struct local *my, const struct effects *fx);
 /* Counters and peers. */
 void local_status(const struct local *my, struct engine_status *ret_status);
+
+/* Replaces the peer's lease_scope, which may be NULL. */
+void peer_set_lease_scope(struct peer *peer, struct blob *scope);
 
 /* Iterates over all other members, in index order. */
 /* NOLINTBEGIN(bugprone-macro-parentheses): the first argument is a name that is declared here */

@@ -29,20 +29,23 @@ static bool follower_lease_holds(const struct follower_lease *grant, uint64_t no
 
 /* --- The leader ------------------------------------------------------------------------------ */
 
-/* Grants member `index` the remainder of `lease`; the grant announces `slot`. Returns how long the
- * holder may rely on it, or 0 if too little is left. */
+/* Grants member `index` the remainder of `lease`; the grant announces its marked slot. Returns how
+ * long the holder may rely on it, or 0 if too little is left. */
 static uint64_t follower_leases_grant(struct follower_leases *granted, uint32_t index,
-                                      const struct read_lease *lease, uint64_t now, uint64_t slot)
+                                      const struct read_lease *lease, uint64_t now, uint64_t last)
 {
     ensure(index < MEMBERS_MAX);
-    struct follower_lease *grant = &granted->of[index];
+    struct follower_lease *grant = &granted->of[index].lease;
     uint64_t left = lease->held_until > now ? lease->held_until - now : 0;
     uint64_t drift = 2 * read_lease_margin(lease, left); /* this clock fast, the holder's slow */
     if (left <= drift)
         return 0;
     /* A new holder either learns the slot from the grant or has no lease. But a renewal may be lost
-     * while the previous lease is still valid, so it does not advance the slot. */
-    follower_lease_take(grant, now, left, follower_lease_holds(grant, now) ? grant->slot : slot);
+     * while the previous lease is still valid, so it does not advance the slot. No slot has been
+     * marked for a new holder, so its lease begins at the last. */
+    if (!follower_lease_holds(grant, now))
+        granted->of[index] = (struct granted_lease){.lease.slot = last, .marked = last};
+    follower_lease_take(grant, now, left, grant->slot);
     granted->holders |= (member_set)1 << index;
     return left - drift;
 }
@@ -51,25 +54,39 @@ uint64_t follower_leases_limit(const struct follower_leases *granted, uint64_t n
 {
     uint64_t limit = UINT64_MAX;
     for (member_set left = granted->holders; left != 0; left &= left - 1) {
-        const struct follower_lease *grant = &granted->of[__builtin_ctzll(left)];
-        if (follower_lease_holds(grant, now) && grant->slot < limit)
-            limit = grant->slot;
+        const struct granted_lease *grant = &granted->of[__builtin_ctzll(left)];
+        if (follower_lease_holds(&grant->lease, now))
+            limit = min_u64(limit, max_u64(grant->lease.slot, grant->clear));
     }
     return limit;
 }
 
 /* Drops expired leases. Returns the next expiry, or TIME_NEVER if none is left. */
-static uint64_t follower_leases_expire(struct follower_leases *granted, uint64_t now)
+static uint64_t follower_leases_expire(struct follower_leases *granted, const struct local *my)
 {
     uint64_t next = TIME_NEVER;
-    for (member_set left = granted->holders; left != 0; left &= left - 1) {
-        int index = __builtin_ctzll(left);
-        if (!follower_lease_holds(&granted->of[index], now))
-            granted->holders &= ~((member_set)1 << index);
-        else if (granted->of[index].until < next)
-            next = granted->of[index].until;
+    if (granted->holders == 0)
+        return next;
+    peers_each (peer, my) {
+        const struct follower_lease *grant = &granted->of[peer->index].lease;
+        if (follower_lease_holds(grant, my->now)) {
+            next = min_u64(next, grant->until);
+            continue;
+        }
+        granted->holders &= ~peer_bit(peer);
+        peer_set_lease_scope(peer, NULL);
     }
     return next;
+}
+
+void local_reads_reset(struct local_reads *local)
+{
+    local->reset_upto = local->announced_upto;
+    for (member_set left = local->granted.holders; left != 0; left &= left - 1) {
+        struct granted_lease *grant = &local->granted.of[__builtin_ctzll(left)];
+        grant->marked = local->announced_upto;
+        grant->clear = 0;
+    }
 }
 
 /* Requests and announcements. There is no retransmission timer: a holder keeps asking, and each
@@ -109,57 +126,89 @@ const struct header_format lease_messages = {
 };
 
 static void send(uint16_t to, enum lease_kind kind, struct lease_message message,
-                 struct effects *fx)
+                 struct blob *scope, struct effects *fx)
 {
     message.kind = (uint8_t)kind;
-    effects_send_early(fx, to, effects_header(fx, &lease_messages, &message), NULL);
+    effects_send_early(fx, to, effects_header(fx, &lease_messages, &message), scope);
 }
 
 /* --- The leader ------------------------------------------------------------------------------ */
 
 static void announce(const struct local_reads *local, const struct peer *to, struct effects *fx)
 {
-    struct lease_message message = {.incarnation = local->incarnation,
-                                    .slot = local->announced_upto};
-    if ((local->granted.holders & peer_bit(to)) != 0 &&
-        local->granted.of[to->index].slot < local->announced_upto)
-        send(to->node, SHARE_ANNOUNCE, message, fx);
+    const struct granted_lease *grant = &local->granted.of[to->index];
+    struct lease_message message = {.incarnation = local->incarnation, .slot = grant->marked};
+    if ((local->granted.holders & peer_bit(to)) != 0 && grant->lease.slot < grant->marked)
+        send(to->node, SHARE_ANNOUNCE, message, NULL, fx);
 }
 
-static void announce_last(struct local_reads *local, struct read_index_view view,
-                          struct effects *fx)
+static bool spares(const struct local_reads *local, struct read_index_view view, uint64_t slot,
+                   const struct peer *holder)
 {
-    if (view.last <= local->announced_upto)
-        return;
-    local->announced_upto = view.last;
-    peers_each (peer, view.my)
-        announce(local, peer, fx);
+    if (holder->lease_scope == NULL || slot <= local->reset_upto)
+        return false;
+    const struct window_cell *cell = window_find(view.log, slot);
+    return cell != NULL && (cell->spared & peer_bit(holder)) != 0;
+}
+
+/* Announces the last new slot that is marked for a holder. Releases the slots that it has heard of,
+ * and those that follow them up to the next marked one. */
+static void examine(struct local_reads *local, struct read_index_view view, struct effects *fx)
+{
+    uint64_t examined = local->announced_upto;
+    local->announced_upto = max_u64(examined, view.last);
+    peers_each (peer, view.my) {
+        struct granted_lease *grant = &local->granted.of[peer->index];
+        uint64_t slot = view.last;
+        if ((local->granted.holders & peer_bit(peer)) == 0)
+            continue;
+        while (slot > examined && spares(local, view, slot, peer))
+            slot--;
+        if (slot > examined) {
+            grant->marked = slot;
+            announce(local, peer, fx);
+        }
+        grant->clear = max_u64(grant->clear, grant->lease.slot);
+        while (spares(local, view, grant->clear + 1, peer))
+            grant->clear++;
+    }
+}
+
+/* A request may come from an earlier incarnation, so the scope changes only between leases. */
+static bool scope_fits(const struct local_reads *local, const struct local *my,
+                       const struct peer *from, const struct blob *scope)
+{
+    return !follower_lease_holds(&local->granted.of[from->index].lease, my->now) ||
+           bytes_equal(blob_bytes(from->lease_scope), blob_bytes(scope));
 }
 
 /* With direct acknowledgements others deliver without the leader, so it has nothing to promise. */
-static void on_ask(struct read_index *reads, struct read_index_view view, const struct peer *from,
-                   struct lease_message message, struct effects *fx)
+static void on_ask(struct read_index *reads, struct read_index_view view, struct peer *from,
+                   struct lease_message message, struct blob *scope, struct effects *fx)
 {
     struct local_reads *local = &reads->local;
-    bool granted = message.lease != 0 && read_index_may_lease(view) && !view.my->config.direct_acks;
+    bool granted = message.lease != 0 && read_index_may_lease(view) &&
+                   !view.my->config.direct_acks && scope_fits(local, view.my, from, scope);
     announce(local, from, fx);
-    announce_last(local, view, fx);
+    examine(local, view, fx);
     message.slot = message.lease = 0;
     if (granted) {
         read_lease_delegate(&reads->lease);
-        message.slot = local->announced_upto;
         message.lease = follower_leases_grant(&local->granted, from->index, &reads->lease,
-                                              view.my->now, message.slot);
+                                              view.my->now, local->announced_upto);
     }
-    send(from->node, SHARE_GRANT, message, fx);
+    if (message.lease != 0) {
+        message.slot = local->granted.of[from->index].marked;
+        peer_set_lease_scope(from, scope);
+    }
+    send(from->node, SHARE_GRANT, message, NULL, fx);
 }
 
 /* --- The holder ------------------------------------------------------------------------------ */
 
 bool local_reads_use(struct local_reads *local, const struct local *my)
 {
-    if (my->config.local_reads)
-        local->wanted_until = my->now + LEASE_IDLE_TIMEOUTS * my->config.election_ns;
+    local->wanted_until = my->now + LEASE_IDLE_TIMEOUTS * my->config.election_ns;
     return follower_lease_holds(&local->grant, my->now);
 }
 
@@ -191,7 +240,7 @@ static void ask(struct read_index *reads, struct read_index_view view, struct ef
     if (view.ready)
         read_lease_delegate(&reads->lease); /* so that the leader's own reads are local too */
     else if (view.election->leader != NODE_NONE)
-        send(view.election->leader, SHARE_ASK, message, fx);
+        send(view.election->leader, SHARE_ASK, message, my->config.lease_scope, fx);
 }
 
 static void on_grant(struct local_reads *local, const struct local *my,
@@ -218,14 +267,15 @@ bool local_reads_on_message(struct read_index *reads, struct read_index_view vie
         return false;
     if (message.kind == SHARE_ASK) {
         peer_asks_for_lease(view.my, from, message.lease);
-        on_ask(reads, view, from, message, fx);
+        on_ask(reads, view, from, message, input->entry, fx);
     } else if (message.kind == SHARE_GRANT) {
         on_grant(local, view.my, &message);
     } else if (message.kind == SHARE_ANNOUNCE) {
         follower_lease_note(&local->grant, message.slot);
-        send(from->node, SHARE_NOTED, message, fx);
+        send(from->node, SHARE_NOTED, message, NULL, fx);
     } else if (message.kind == SHARE_NOTED && message.incarnation == local->incarnation) {
-        follower_lease_note(&local->granted.of[from->index], message.slot);
+        follower_lease_note(&local->granted.of[from->index].lease, message.slot);
+        examine(local, view, fx);
     } else if (message.kind == SHARE_MODE) {
         from->reads_locally_ns = view.my->now;
     }
@@ -236,13 +286,13 @@ void local_reads_pump(struct read_index *reads, struct read_index_view view, str
 {
     struct local_reads *local = &reads->local;
     const struct local *my = view.my;
-    local->wake = follower_leases_expire(&local->granted, my->now);
+    local->wake = follower_leases_expire(&local->granted, my);
     if (local->granted.holders != 0)
-        announce_last(local, view, fx);
+        examine(local, view, fx);
     if (my->config.local_reads && local_passed(my, local->mode_ns, my->config.election_ns / 2)) {
         local->mode_ns = my->now;
         peers_each (peer, my)
-            send(peer->node, SHARE_MODE, (struct lease_message){0}, fx);
+            send(peer->node, SHARE_MODE, (struct lease_message){0}, NULL, fx);
     }
     if (my->now >= local->wanted_until || my->config.lease_ns == 0)
         return;

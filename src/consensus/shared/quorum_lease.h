@@ -8,13 +8,19 @@
  * (SHARE_NOTED) or that holder's lease has expired. A holder reads at the last slot that it has
  * heard of. If no write is in flight, it has already delivered that slot.
  *
+ * A lease may have a scope: the part of the data that it covers. The holder sends it with each
+ * request, and only hosts interpret it. The leader's host says which holders a proposal spares.
+ * Every other slot is "marked" for a holder. Only marked slots are announced and held back, and
+ * only covered reads use the lease. A lease without a scope has every slot marked. A release that
+ * ignores scopes grants such a lease, which is safe for any scope.
+ *
  * None of this is persisted. A restarted holder has no lease. A restarted leader waits for one
  * lease period. The next era has a new engine, and begins with a slot that every holder has
  * acknowledged.
  *
- * Invariant: while a follower lease is valid on its holder's clock, no member has delivered a slot
- * beyond that lease's `slot`. This relies on the bounded clock drift of read_lease.h. Times are
- * nanoseconds on the clock of the member that keeps the struct. */
+ * Invariant: while a follower lease is valid on its holder's clock, no member has delivered a
+ * marked slot beyond that lease's `slot`. This relies on the bounded clock drift of read_lease.h.
+ * Times are nanoseconds on the clock of the member that keeps the struct. */
 #ifndef SYNOD_CONSENSUS_QUORUM_LEASE_H
 #define SYNOD_CONSENSUS_QUORUM_LEASE_H
 
@@ -27,11 +33,17 @@ struct follower_lease {
     uint64_t slot; /* the last slot that the holder has heard of */
 };
 
+struct granted_lease {
+    struct follower_lease lease;
+    uint64_t marked; /* the last slot that is marked for the holder */
+    uint64_t clear;  /* the holder has heard of every marked slot up to here */
+};
+
 /* The follower leases that a leader has granted. Initially zero. They outlive the ballot, because
  * the leader may be re-elected without the holders noticing. */
 struct follower_leases {
     member_set holders;
-    struct follower_lease of[MEMBERS_MAX]; /* by member index */
+    struct granted_lease of[MEMBERS_MAX]; /* by member index */
 };
 
 /* The last slot that may be delivered now; UINT64_MAX while no follower lease is valid. */
@@ -50,7 +62,7 @@ uint64_t follower_leases_limit(const struct follower_leases *granted, uint64_t n
 
 /* A reply echoes the incarnation and `stamp` of its request. */
 enum lease_kind {
-    SHARE_ASK = HEADER_KIND_COMMON, /* incarnation, stamp, lease: 0 to only probe the link */
+    SHARE_ASK = HEADER_KIND_COMMON, /* incarnation, stamp, lease: 0 to only probe; entry: scope */
     SHARE_GRANT,                    /* incarnation, stamp, slot, lease: 0 for none */
     SHARE_ANNOUNCE,                 /* incarnation, slot */
     SHARE_NOTED,                    /* incarnation, slot */
@@ -83,14 +95,17 @@ struct local_reads {
     uint64_t current_ns;  /* the last such time whose slot is delivered here; 0: none */
     /* Leader. */
     struct follower_leases granted;
-    uint64_t announced_upto;
+    uint64_t announced_upto; /* the last slot that was examined for marks */
+    uint64_t reset_upto;     /* slots up to here are marked for all: see local_reads_reset */
 };
 
 struct read_index;
 struct read_index_view;
 
-/* Notes a new read. True if the follower lease is valid, so the read is safe at its `slot`. */
+/* Notes a new covered read. True if the lease is valid, so the read is safe at its `slot`. */
 bool local_reads_use(struct local_reads *local, const struct local *my);
+/* Call when the leader changes. Marks all slots so far, because their values may change. */
+void local_reads_reset(struct local_reads *local);
 /* Handles an INPUT_MESSAGE of one of the kinds above. False if the engine must handle it. */
 bool local_reads_on_message(struct read_index *reads, struct read_index_view view,
                             const struct input *input, struct effects *fx);

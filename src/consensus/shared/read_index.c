@@ -46,19 +46,19 @@ bool read_index_may_lease(struct read_index_view view)
 }
 
 /* Until when a read that arrives now is valid without a round; 0 if it needs one. */
-static uint64_t read_until(struct read_index *reads, struct read_index_view view)
+static uint64_t read_until(struct read_index *reads, struct read_index_view view, bool local)
 {
-    if (reads->settled_upto < reads->exposed_upto)
+    if (reads->settled_upto < reads->exposed_upto || !read_index_may_lease(view))
         return 0;
-    return read_index_may_lease(view) ? read_lease_use(&reads->lease, view.my->now) : 0;
+    return read_lease_use(&reads->lease, view.my->now, local);
 }
 
 /* A read that arrives while slots are exposed must wait for them. Under a lease it needs no round,
  * because the lease was checked after the read arrived. */
 static void confirm_by_lease(struct read_index *reads, struct read_index_view view,
-                             struct pending_read *read)
+                             struct pending_read *read, bool local)
 {
-    if (!read_index_may_lease(view) || read_lease_use(&reads->lease, view.my->now) == 0)
+    if (!read_index_may_lease(view) || read_lease_use(&reads->lease, view.my->now, local) == 0)
         return;
     read->state = READ_CONFIRMED;
     read->slot = view.slot > reads->exposed_upto ? view.slot : reads->exposed_upto;
@@ -91,12 +91,16 @@ static void answer_by_follower_lease(struct read_index *reads, uint64_t upto, st
 
 /* --- The leader ------------------------------------------------------------------------------ */
 
-void read_index_ask(struct read_index *reads, struct read_index_view view, uint64_t token,
-                    struct effects *fx)
+void read_index_ask(struct read_index *reads, struct read_index_view view,
+                    const struct input *input, struct effects *fx)
 {
     const struct follower_lease *grant = &reads->local.grant;
-    bool leased = local_reads_use(&reads->local, view.my);
-    uint64_t until = leased && grant->slot <= view.slot ? grant->until : read_until(reads, view);
+    const struct engine_config *config = &view.my->config;
+    uint64_t token = input->token;
+    bool local = config->local_reads && (config->lease_scope == NULL || input->covered);
+    bool leased = local && local_reads_use(&reads->local, view.my);
+    uint64_t until =
+        leased && grant->slot <= view.slot ? grant->until : read_until(reads, view, local);
     if (until != 0) {
         effects_read_ok(fx, token, view.slot, until);
         return;
@@ -109,7 +113,7 @@ void read_index_ask(struct read_index *reads, struct read_index_view view, uint6
     read->token = token;
     read->id = reads->read_id++;
     read->lease_slot = leased ? grant->slot : 0;
-    confirm_by_lease(reads, view, read);
+    confirm_by_lease(reads, view, read, local);
 }
 
 static void read_answer(struct read_index *reads, struct read_index_view view,
@@ -234,7 +238,7 @@ static void on_index(struct read_index *reads, struct read_index_view view,
 {
     uint16_t from = asker->node;
     uint64_t id = message->id;
-    uint64_t until = read_until(reads, view);
+    uint64_t until = read_until(reads, view, false);
     if (until != 0) {
         struct read_index_message answer = {
             .kind = READ_INDEX_OK, .id = id, .slot = view.slot, .until = until};
@@ -254,7 +258,7 @@ static void on_index(struct read_index *reads, struct read_index_view view,
     read->id = id;
     member_set unconfirmed = view.my->everybody & ~view.my->self & ~peer_bit(asker);
     if (!message->confirms || !view.ready || local_phase1(view.my, unconfirmed)) {
-        confirm_by_lease(reads, view, read);
+        confirm_by_lease(reads, view, read, false);
         return;
     }
     read->slot = max_u64(view.slot, reads->exposed_upto);
@@ -324,6 +328,7 @@ void read_index_on_peer(struct read_index *reads, uint16_t node)
 void read_index_reset(struct read_index *reads)
 {
     read_lease_drop(&reads->lease);
+    local_reads_reset(&reads->local);
     for (uint32_t i = 0; i < READS_MAX && reads->count > 0; i++) {
         struct pending_read *read = &reads->reads[i];
         if (read->state == READ_FREE)

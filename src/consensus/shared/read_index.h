@@ -20,6 +20,7 @@
 
 #include "consensus/shared/election.h"
 #include "consensus/shared/quorum_lease.h"
+#include "consensus/shared/window.h"
 
 #define READS_MAX 128
 #define READ_INDEX_ROUNDS_NEAR 4
@@ -91,13 +92,15 @@ struct read_index_view {
     uint64_t last; /* while it leads, no member delivers a slot beyond this */
     void (*send)(const struct local *my, uint16_t to, const struct read_index_message *message,
                  struct effects *fx);
+    const struct window *log;
 };
 
 void read_index_init(struct read_index *reads, const struct engine_config *config);
 /* Call on INPUT_START. Picks read ids that no earlier incarnation of this member used. */
 void read_index_start(struct read_index *reads, const struct local *my, uint64_t unique);
-void read_index_ask(struct read_index *reads, struct read_index_view view, uint64_t token,
-                    struct effects *fx);
+/* Handles an INPUT_READ. */
+void read_index_ask(struct read_index *reads, struct read_index_view view,
+                    const struct input *input, struct effects *fx);
 /* The engine must pass on a READ_ROUND only if it follows the sender, and a READ_ACK only if it is
  * for the current ballot. A READ_INDEX `confirms` only if it is for the current ballot, and has the
  * flag that its sender sets while it may vote. */
@@ -126,8 +129,8 @@ uint64_t read_index_wake(const struct read_index *reads, const struct election *
 /* True if this member leads and is not transferring leadership. Only then does it use or renew a
  * lease. */
 bool read_index_may_lease(struct read_index_view view);
-/* The last slot that this member may reveal as chosen. Holders of its follower leases have not
- * heard of later ones. */
+/* The last slot that this member may reveal as chosen. The next one may affect the holder of a
+ * follower lease, which has not heard of it. */
 uint64_t read_index_limit(const struct read_index *reads, const struct local *my);
 
 /* Panics if an invariant is broken. No read may be answered below `barrier`. */

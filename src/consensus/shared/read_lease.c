@@ -62,11 +62,11 @@ void read_lease_hold(struct read_lease *lease, uint64_t sent, uint64_t length_ns
         lease->held_until = sent + length_ns - less;
 }
 
-uint64_t read_lease_use(struct read_lease *lease, uint64_t now)
+uint64_t read_lease_use(struct read_lease *lease, uint64_t now, bool local)
 {
-    if (!lease->reads)
+    if (!lease->reads && !local)
         return 0;
-    lease->asked = true;
+    lease->asked = lease->reads; /* otherwise the holder's own requests renew it */
     return now < lease->held_until ? lease->held_until : 0;
 }
 

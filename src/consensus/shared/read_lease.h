@@ -53,8 +53,9 @@ uint64_t read_lease_ask(struct read_lease *lease, uint64_t now, uint16_t self);
 /* Extends the lease: enough grantors have confirmed a round that asked for this length, and was
  * first sent at `sent`. */
 void read_lease_hold(struct read_lease *lease, uint64_t sent, uint64_t length_ns);
-/* Until when a read needs no round; 0 if it needs one. Marks the lease as worth renewing. */
-uint64_t read_lease_use(struct read_lease *lease, uint64_t now);
+/* Until when a read needs no round; 0 if it needs one. Marks the lease as worth renewing. A
+ * `local` read is one that this member would serve under a follower lease. */
+uint64_t read_lease_use(struct read_lease *lease, uint64_t now, bool local);
 /* Notes a request for a follower lease. The next round asks for a lease, whatever this member's own
  * read mode. */
 void read_lease_delegate(struct read_lease *lease);

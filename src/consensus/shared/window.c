@@ -98,6 +98,14 @@ void window_store(struct window *w, struct window_cell *cell, struct blob *entry
     blob_drop(cell->entry);
     cell->entry = entry;
     cell->accepted = true;
+    cell->spared = 0;
+}
+
+void window_note_spared(struct window *w, uint64_t slot, const struct input *input)
+{
+    struct window_cell *cell = window_find(w, slot);
+    if (cell != NULL && cell->entry == input->entry)
+        cell->spared = input->spared;
 }
 
 void window_report(struct window *w, struct window_cell *cell, struct ballot vbal,

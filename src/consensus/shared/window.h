@@ -29,6 +29,7 @@ struct window_cell {
     struct ballot reported_vbal; /* the highest ballot reported so far */
     struct blob *reported_entry; /* the value reported with that ballot */
     member_set acks;             /* leader: the members that accepted it in this ballot */
+    member_set spared;           /* leader: the lease holders that `entry` does not affect */
 };
 
 struct window {
@@ -63,6 +64,8 @@ bool window_reach(struct window *w, uint64_t slot);
 /* Returns the cell of `slot`, claiming it if necessary. window_reach must be able to succeed. */
 struct window_cell *window_claim(struct window *w, uint64_t slot);
 void window_store(struct window *w, struct window_cell *cell, struct blob *entry);
+/* Call when the entry of this INPUT_PROPOSE was stored at `slot`. Other slots spare no holder. */
+void window_note_spared(struct window *w, uint64_t slot, const struct input *input);
 void window_report(struct window *w, struct window_cell *cell, struct ballot vbal,
                    struct blob *entry);
 void window_clear_reports(struct window *w);

@@ -89,6 +89,8 @@ void zab_on_propose(void *engine, const struct input *input, struct effects *fx)
     struct zab *z = engine;
     if (zab_capacity(z) == 0 || !zab_write(z, z->log.last + 1, z->current_epoch, input->entry, fx))
         effects_reject(fx, input->token, z->election.leader);
+    else
+        window_note_spared(&z->log, z->log.last, input);
 }
 
 void zab_leader_tick(struct zab *z)

@@ -21,6 +21,7 @@ static void zab_init(void *engine, const struct engine_config *config)
 static void zab_release(void *engine)
 {
     window_release(&((struct zab *)engine)->log);
+    local_release(engine);
 }
 
 static void on_end(void *engine, const struct input *input, struct effects *fx)
@@ -55,12 +56,13 @@ static void send_read(const struct local *my, uint16_t to, const struct read_ind
 static struct read_index_view view_of(const struct zab *z)
 {
     return (struct read_index_view){
-        &z->my, &z->election, zab_established(z), z->history.commit, z->log.last, send_read};
+        &z->my,    &z->election, zab_established(z), z->history.commit, z->log.last,
+        send_read, &z->log};
 }
 
 static void on_read(void *engine, const struct input *input, struct effects *fx)
 {
-    read_index_ask(&((struct zab *)engine)->reads, view_of(engine), input->token, fx);
+    read_index_ask(&((struct zab *)engine)->reads, view_of(engine), input, fx);
 }
 
 /* Updates what is known of the sender of any message, and handles a PING. */

@@ -100,8 +100,9 @@ void watch_on_drop_timer(struct timer *timer);
 void lock_metrics_write(struct front *front, struct buffer *out);
 /* The command that grants a lease; `id` 0 chooses a new ID. The TTL is raised to the minimum. */
 struct command lease_grant_command(const struct call *call, int64_t id, int64_t ttl);
-/* Calls `then` once the local state is as fresh as this kind of read requires. */
-void when_readable(struct call *call, bool serializable, call_then_fn then);
+/* Calls `then` once the local state is as fresh as this kind of read requires. `covered`: it is
+ * within --local-read-prefix. */
+void when_readable(struct call *call, bool serializable, bool covered, call_then_fn then);
 /* Call it after reading, like call_read_holds. It also counts the read by its kind, and reports the
  * state's age if that is bounded. */
 bool read_stands(struct call *call, bool serializable);

@@ -154,7 +154,8 @@ static void call_txn(struct call *call, struct bytes message)
         return;
     meter_command(call, &command);
     keep_message(call, message);
-    when_readable(call, command_txn_serializable(&command.txn), txn_ready);
+    when_readable(call, command_txn_serializable(&command.txn),
+                  replica_covers_txn(call->front->replica, &command.txn), txn_ready);
 }
 
 #define TOO_MUCH "grpc: trying to send message larger than max; "

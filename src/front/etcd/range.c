@@ -341,10 +341,12 @@ static void range_walk(struct call *call, struct range *range)
 
 /* --- At once ----------------------------------------------------------------------------------*/
 
-void when_readable(struct call *call, bool serializable, call_then_fn then)
+void when_readable(struct call *call, bool serializable, bool covered, call_then_fn then)
 {
     if (serializable)
         call_when_recent(call, then);
+    else if (covered)
+        call_when_covered(call, then);
     else
         call_when_fresh(call, then);
 }
@@ -446,7 +448,10 @@ static void call_range(struct call *call, struct bytes message)
         range_answer(call, &query); /* usually without keeping anything */
     } else {
         (void)range_keep(call, &query);
-        when_readable(call, query.serializable, on_readable);
+        /* A split relies on the header's revision. */
+        bool covered =
+            !call_method(call)->unfenced && replica_covers_query(call->front->replica, &query);
+        when_readable(call, query.serializable, covered, on_readable);
     }
 }
 

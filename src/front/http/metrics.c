@@ -252,6 +252,10 @@ static void write_consensus(const struct replica_status *status, struct buffer *
     metric_counter(out, "synod_batches_total", "Batches proposed.", status->counts.batches);
     metric_counter(out, "synod_commands_total", "Commands proposed.", status->counts.commands);
     metric_counter(out, "synod_reads_total", "Linearizable reads.", status->counts.reads);
+    metric_counter(
+        out, "synod_reads_local_total",
+        "Linearizable reads that a read lease answered without waiting for another member.",
+        status->counts.reads_local);
     metric_counter(out, "synod_read_rounds_total",
                    "Quorum rounds that confirmed linearizable reads.", status->counts.read_rounds);
     metric_gauge(out, "synod_diverged", "Whether this member's state differs from the others'.",

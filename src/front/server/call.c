@@ -648,6 +648,14 @@ void call_when_fresh(struct call *call, call_then_fn then)
     call_read(call, on_read);
 }
 
+void call_when_covered(struct call *call, call_then_fn then)
+{
+    call->then = then;
+    call->confirmed = false;
+    request_init(&call->request, on_read);
+    replica_read_covered(call->front->replica, &call->request);
+}
+
 void call_when_recent(struct call *call, call_then_fn then)
 {
     if (call_recent(call)) {

@@ -178,6 +178,8 @@ bool call_may_submit(struct call *call, const struct command *command);
  * then for the call's turn. */
 void call_when_fresh(struct call *call, call_then_fn then);
 void call_when_recent(struct call *call, call_then_fn then);
+/* call_when_fresh for a read that is within --local-read-prefix. */
+void call_when_covered(struct call *call, call_then_fn then);
 /* Does not wait for a turn, so that no lease expires behind other reads. `then` must be short. */
 void call_when_fresh_urgent(struct call *call, call_then_fn then);
 /* May a serializable read use the local state now? */

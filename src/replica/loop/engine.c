@@ -55,13 +55,14 @@ void host_create_engine(struct replica *r)
                                    .lease_drift = LEASE_DRIFT,
                                    .lease_reads = c->lease_reads,
                                    .local_reads = c->local_reads,
+                                   .lease_scope = r->reads.scope,
                                    .seed = replica_random(r)};
     r->ops = engine_of(r, &r->era);
     config.direct_acks = r->era.direct_acks && r->ops->direct_acks;
     if (config.direct_acks && config.local_reads)
         replica_log(r, LOG_WARN,
-                    "--read-mode local behaves like --read-mode lease while acknowledgements are "
-                    "direct; to read locally, run `synod member acks leader`");
+                    "followers cannot read locally (--read-mode local, --local-read-prefix) while "
+                    "acknowledgements are direct; to read locally, run `synod member acks leader`");
     r->loop->engine_size = r->ops->size(&config);
     r->engine = mem_zero(r->mem, r->loop->engine_size);
     r->ops->init(r->engine, &config);

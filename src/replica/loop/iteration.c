@@ -68,16 +68,20 @@ static void send_reads(struct replica *r)
      */
     if (!r->ready && version_awaits_compression(r))
         return;
-    uint64_t token = reads_next_round(r);
-    if (token != 0)
-        replica_step(r, (struct input){.kind = INPUT_READ, .token = token});
+    for (uint32_t kind = 0; kind < r->reads.kinds; kind++) {
+        struct input input = {INPUT_READ, .covered = kind == READS_COVERED,
+                              .token = reads_next_round(r, kind)};
+        if (input.token != 0)
+            replica_step(r, input);
+    }
 }
 
 /* The step may apply the entry, and so free its batch. */
 static void propose_now(struct replica *r, struct blob *entry)
 {
     struct blob *stamped = log_clock_stamp(r, entry);
-    replica_step(r, (struct input){.kind = INPUT_PROPOSE, .entry = stamped});
+    member_set spared = prefixes_spared(r, blob_bytes(stamped));
+    replica_step(r, (struct input){.kind = INPUT_PROPOSE, .entry = stamped, .spared = spared});
     blob_drop(stamped);
 }
 

@@ -351,6 +351,7 @@ void replica_close(struct replica *r)
     gate_clear(r);
     journal_close(r->journal);
     host_free_engine(r);
+    reads_release(r);
     effects_clear(r->effects);
     mem_free(r->mem, r->effects, sizeof *r->effects);
     machine_free(r->machine);

@@ -171,6 +171,7 @@ void replica_status(struct replica *r, struct replica_status *ret_status)
         .lease_ns = r->lease_ns,
         .lease_reads = r->config.lease_reads,
         .local_reads = r->config.local_reads,
+        .read_prefixes_count = r->config.read_prefixes_count,
         .leaderless_ns = led ? 0 : replica_now(r) - r->leaderless_since,
         .disk_wait_ns = probes_disk_wait(r),
         .slow_ns = health_delay(r, r->self),

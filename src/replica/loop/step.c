@@ -270,7 +270,8 @@ void replica_step(struct replica *r, struct input input)
         fx->lsn_last.value = journal_last(r->journal);
     if (r->observer.on_input != NULL)
         r->observer.on_input(r->observer.owner, &input);
-    r->counts.entries_seen += !r->booting && blob_bytes(input.entry).size > 0;
+    r->counts.entries_seen += !r->booting && blob_bytes(input.entry).size > 0 &&
+                              !(input.kind == INPUT_MESSAGE && header_is_common(input.header));
     engine_step(r->ops, r->engine, &input, fx);
     bool sent = slow_may_block(r, fx);
     if (sent)

@@ -261,7 +261,7 @@ static bool choose_quorums(const struct replica *r, const char *line, struct era
                           "start the others first");
 }
 
-/* A member that is known to have --read-mode local, or NODE_NONE. Safety does not depend on this,
+/* A member that is known to read locally, or NODE_NONE. Safety does not depend on this,
  * because with direct acknowledgements a leader grants no follower read leases. */
 static uint16_t local_reader(const struct replica *r)
 {
@@ -282,10 +282,10 @@ static bool choose_acks(const struct replica *r, enum acks acks, const struct en
                          "%s does not support direct acknowledgements; first run `synod member %s`",
                          engine->name, acks == ACKS_DIRECT ? "engine multipaxos" : "acks leader");
     if (acks == ACKS_DIRECT && local_reader(r) != NODE_NONE) {
-        text_add(why,
-                 "direct acknowledgements are incompatible with --read-mode local: first restart ");
+        text_add(why, "direct acknowledgements are incompatible with --read-mode local and "
+                      "--local-read-prefix: first restart ");
         text_bytes(why, members_name(r, local_reader(r)));
-        return text_fail(why, " with another read mode");
+        return text_fail(why, " with another read mode and no prefix");
     }
     /* An older member must be able to read the configuration that tells it to stop. */
     if (next->direct_acks && next->cluster_version < CLUSTER_VERSION_DIRECT_ACKS) {

@@ -4,7 +4,7 @@
  * A round also dates the state, which then holds every write that was complete when the round
  * began. With --max-staleness a member begins a round every half of that bound, even without
  * readers. So a serializable read does not wait, and a partitioned member refuses it once the bound
- * has passed.
+ * has passed. A round of covered reads says nothing about the other keys, so it dates nothing.
  *
  * Invariants: a request joins a round only before the round begins. The age of the state counts
  * from the beginning of a round, allows for clock drift, and uses only rounds that were served in
@@ -17,24 +17,49 @@
 
 void reads_init(struct replica *r)
 {
-    list_init(&r->reads.waiting);
+    r->reads.scope = prefixes_scope(&r->config);
+    r->reads.kinds = r->reads.scope != NULL ? READS_KINDS : 1;
+    list_init(&r->reads.waiting[READS_WHOLE]);
+    list_init(&r->reads.waiting[READS_COVERED]);
     list_init(&r->reads.recent);
-    for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++)
+    for (uint32_t i = 0; i < COUNT_OF(r->reads.rounds); i++)
         list_init(&r->reads.rounds[i].requests);
+}
+
+void reads_release(struct replica *r)
+{
+    blob_drop(r->reads.scope);
+}
+
+static uint32_t rounds_count(const struct replica *r)
+{
+    return r->reads.kinds * READ_ROUNDS_MAX;
+}
+
+static enum reads_kind kind_of(const struct replica *r, const struct read_round *round)
+{
+    return round < r->reads.rounds + READ_ROUNDS_MAX ? READS_WHOLE : READS_COVERED;
+}
+
+static void enqueue(struct replica *r, enum reads_kind kind, struct request *request,
+                    void (*confirmed)(struct replica *r, struct request *request))
+{
+    ensure(list_empty(&request->link)); /* it waits for nothing else */
+    request->confirmed = confirmed;
+    r->reads.timeout_max_ns = max_u64(r->reads.timeout_max_ns, r->request_timeout_ns);
+    list_push(&r->reads.waiting[kind], &request->link);
 }
 
 void replica_confirm(struct replica *r, struct request *request,
                      void (*confirmed)(struct replica *r, struct request *request))
 {
-    ensure(list_empty(&request->link)); /* it waits for nothing else */
-    request->confirmed = confirmed;
-    r->reads.timeout_max_ns = max_u64(r->reads.timeout_max_ns, r->request_timeout_ns);
-    list_push(&r->reads.waiting, &request->link);
+    enqueue(r, READS_WHOLE, request, confirmed);
 }
 
 static void read_confirmed(struct replica *r, struct request *request)
 {
     r->counts.reads++;
+    r->counts.reads_local += request->until != TIME_NEVER;
     request_finish(request, replica_serving(r), NULL);
 }
 
@@ -42,6 +67,13 @@ void replica_read(struct replica *r, struct request *request)
 {
     if (request_admit(r, request, REQUEST_READ))
         replica_confirm(r, request, read_confirmed);
+}
+
+void replica_read_covered(struct replica *r, struct request *request)
+{
+    ensure(r->reads.scope != NULL);
+    if (request_admit(r, request, REQUEST_READ))
+        enqueue(r, READS_COVERED, request, read_confirmed);
 }
 
 enum status replica_readable(const struct replica *r)
@@ -125,9 +157,9 @@ static bool refresh_due(const struct replica *r)
 
 /* --- Rounds ---------------------------------------------------------------------------------- */
 
-static struct read_round *round_find(struct replica *r, uint64_t token)
+static struct read_round *round_find(struct replica *r, uint32_t first, uint64_t token)
 {
-    for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++) {
+    for (uint32_t i = first; i < rounds_count(r); i++) {
         if (r->reads.rounds[i].token == token)
             return &r->reads.rounds[i];
     }
@@ -139,21 +171,23 @@ void reads_retry(struct replica *r)
     r->reads.retry_ns = 0;
 }
 
-uint64_t reads_next_round(struct replica *r)
+uint64_t reads_next_round(struct replica *r, enum reads_kind kind)
 {
     struct reads *reads = &r->reads;
-    if (list_empty(&reads->waiting) && !refresh_due(r))
+    if (list_empty(&reads->waiting[kind]) && !(kind == READS_WHOLE && refresh_due(r)))
         return 0;
     uint64_t now = replica_now(r);
-    struct read_round *round = round_find(r, 0);
-    if (now < reads->retry_ns || round == NULL || replica_proposer(r) == NODE_NONE)
+    struct read_round *round = round_find(r, kind * READ_ROUNDS_MAX, 0);
+    if (now < reads->retry_ns || round == NULL || kind_of(r, round) != kind ||
+        replica_proposer(r) == NODE_NONE)
         return 0;
     round->token = ++reads->token_last;
     round->confirmed = false;
     round->asked_ns = now;
     round->era = r->era.number;
-    reads->refresh_ns = now + r->config.staleness_ns / 2;
-    list_splice(&round->requests, &reads->waiting);
+    if (kind == READS_WHOLE)
+        reads->refresh_ns = now + r->config.staleness_ns / 2;
+    list_splice(&round->requests, &reads->waiting[kind]);
     r->counts.read_rounds++;
     return round->token;
 }
@@ -163,14 +197,15 @@ static void round_serve(struct replica *r, struct read_round *round)
     struct list requests;
     uint64_t took = replica_now(r) - round->asked_ns;
     histogram_add(&r->counts.read_round_ns, SHORT_FIRST_NS, took);
-    r->counts.read_rounds_local += round->until != TIME_NEVER;
     r->counts.read_rounds_slow += took > ROUND_SLOW_NS;
     ensure(round->confirmed && round->slot <= machine_slot(r->machine));
     list_init(&requests);
     list_splice(&requests, &round->requests);
     round->token = 0;
-    r->reads.served = true;
-    state_is_of(r, round->asked_ns);
+    if (kind_of(r, round) == READS_WHOLE) {
+        r->reads.served = true;
+        state_is_of(r, round->asked_ns);
+    }
     while (!list_empty(&requests)) {
         struct request *request = container_of(requests.next, struct request, link);
         list_remove(&request->link);
@@ -192,7 +227,7 @@ bool replica_read_holds(struct replica *r, const struct request *request)
 
 void reads_on_ok(struct replica *r, uint64_t token, uint64_t slot, uint64_t until)
 {
-    struct read_round *round = round_find(r, token);
+    struct read_round *round = round_find(r, 0, token);
     if (round == NULL)
         return;
     round->slot = slot;
@@ -210,14 +245,15 @@ void reads_on_ok(struct replica *r, uint64_t token, uint64_t slot, uint64_t unti
 /* Its requests are the oldest, so they go to the front of the queue. */
 static void round_undo(struct replica *r, struct read_round *round)
 {
-    list_splice(&round->requests, &r->reads.waiting);
-    list_splice(&r->reads.waiting, &round->requests);
+    struct list *waiting = &r->reads.waiting[kind_of(r, round)];
+    list_splice(&round->requests, waiting);
+    list_splice(waiting, &round->requests);
     round->token = 0;
 }
 
 void reads_on_fail(struct replica *r, uint64_t token)
 {
-    struct read_round *round = round_find(r, token);
+    struct read_round *round = round_find(r, 0, token);
     if (round == NULL)
         return;
     round_undo(r, round);
@@ -227,7 +263,7 @@ void reads_on_fail(struct replica *r, uint64_t token)
 
 void reads_restart(struct replica *r)
 {
-    for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++) {
+    for (uint32_t i = 0; i < rounds_count(r); i++) {
         if (r->reads.rounds[i].token != 0)
             round_undo(r, &r->reads.rounds[i]);
     }
@@ -237,7 +273,7 @@ void reads_restart(struct replica *r)
 
 void reads_on_applied(struct replica *r)
 {
-    for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++) {
+    for (uint32_t i = 0; i < rounds_count(r); i++) {
         struct read_round *round = &r->reads.rounds[i];
         if (round->token != 0 && round->confirmed && machine_slot(r->machine) >= round->slot)
             round_serve(r, round);
@@ -250,29 +286,35 @@ void reads_expire(struct replica *r, uint64_t now)
     bool catching_up = !r->failed && replica_readable(r) == STATUS_CATCHING_UP;
     enum status status = catching_up ? STATUS_CATCHING_UP : STATUS_TIMEOUT;
     requests_fail(r, &r->reads.recent, now, STATUS_STALE);
-    requests_fail(r, &r->reads.waiting, now, status);
-    for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++)
+    for (uint32_t kind = 0; kind < r->reads.kinds; kind++)
+        requests_fail(r, &r->reads.waiting[kind], now, status);
+    for (uint32_t i = 0; i < rounds_count(r); i++)
         requests_fail(r, &r->reads.rounds[i].requests, now, status);
 }
 
 uint64_t reads_wake(const struct replica *r)
 {
     const struct reads *reads = &r->reads;
-    uint64_t wake = requests_wake(&reads->waiting, requests_wake(&reads->recent, TIME_NEVER));
-    for (uint32_t i = 0; i < READ_ROUNDS_MAX; i++)
+    uint64_t wake = requests_wake(&reads->recent, TIME_NEVER);
+    bool waiting = false;
+    for (uint32_t kind = 0; kind < reads->kinds; kind++) {
+        wake = requests_wake(&reads->waiting[kind], wake);
+        waiting |= !list_empty(&reads->waiting[kind]);
+    }
+    for (uint32_t i = 0; i < rounds_count(r); i++)
         wake = requests_wake(&reads->rounds[i].requests, wake);
     /* An overdue round waits for a leader or for a free round. Either event wakes the loop. */
     if (r->config.staleness_ns != 0 && reads->refresh_ns < wake &&
         reads->refresh_ns > replica_now(r))
         wake = reads->refresh_ns;
-    bool retry = !list_empty(&reads->waiting) && reads->retry_ns > replica_now(r);
+    bool retry = waiting && reads->retry_ns > replica_now(r);
     return retry && reads->retry_ns < wake ? reads->retry_ns : wake;
 }
 
 void reads_check(const struct replica *r)
 {
     const struct reads *reads = &r->reads;
-    for (const struct read_round *round = reads->rounds; round < reads->rounds + READ_ROUNDS_MAX;
+    for (const struct read_round *round = reads->rounds; round < reads->rounds + rounds_count(r);
          round++) {
         if (round->token == 0) {
             ensure(list_empty(&round->requests));

@@ -6,8 +6,9 @@
 #include "replica/internal.h"
 
 void reads_init(struct replica *r);
+void reads_release(struct replica *r);
 /* Begins a round if one is due, and returns its token for INPUT_READ. 0: none is due. */
-uint64_t reads_next_round(struct replica *r);
+uint64_t reads_next_round(struct replica *r, enum reads_kind kind);
 void reads_on_ok(struct replica *r, uint64_t token, uint64_t slot, uint64_t until);
 void reads_on_fail(struct replica *r, uint64_t token);
 void reads_on_applied(struct replica *r);
@@ -20,5 +21,11 @@ bool reads_lease_holds(const struct replica *r, uint64_t until);
 void reads_expire(struct replica *r, uint64_t now);
 uint64_t reads_wake(const struct replica *r);
 void reads_check(const struct replica *r);
+
+/* prefixes.c */
+/* The configured prefixes as the scope of a follower lease; NULL if there are none. */
+struct blob *prefixes_scope(const struct replica_config *config);
+/* The lease holders whose covered reads this entry cannot affect. */
+member_set prefixes_spared(const struct replica *r, struct bytes entry);
 
 #endif

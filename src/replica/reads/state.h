@@ -1,11 +1,18 @@
-/* The state of reads.c, which alone may touch it. struct replica embeds it, because every read
+/* The state of reads.c, which alone may change it. struct replica embeds it, because every read
  * uses it. */
 #ifndef SYNOD_REPLICA_READS_STATE_H
 #define SYNOD_REPLICA_READS_STATE_H
 
 #include "base/base.h"
 
-#define READ_ROUNDS_MAX 8u
+#define READ_ROUNDS_MAX 8u /* of each kind */
+
+/* Each kind has its own rounds, so that a covered read never waits for the others. */
+enum reads_kind {
+    READS_WHOLE,   /* the state must have every complete write */
+    READS_COVERED, /* only those to this member's prefixes (prefixes.c) */
+    READS_KINDS,
+};
 
 /* A read round is a batched ReadIndex: reads that arrive together ask the engine once for a log
  * position, and are served when this member has applied it. */
@@ -20,9 +27,11 @@ struct read_round {
 };
 
 struct reads {
-    struct list waiting;     /* not in a round yet */
-    uint64_t timeout_max_ns; /* the longest that a request has had, for reads_check */
-    struct read_round rounds[READ_ROUNDS_MAX];
+    struct blob *scope;               /* this member's prefixes; NULL: none */
+    uint32_t kinds;                   /* in use: without prefixes only the first */
+    struct list waiting[READS_KINDS]; /* not in a round yet */
+    uint64_t timeout_max_ns;          /* the longest that a request has had, for reads_check */
+    struct read_round rounds[READS_KINDS * READ_ROUNDS_MAX]; /* ordered by kind */
     uint64_t token_last;
     uint64_t retry_ns; /* no round begins before */
     bool served;       /* a round was served since the member started */

@@ -301,6 +301,7 @@ const struct service consul_service = {
     .types = types,
     .types_count = COUNT_OF(types),
     .keyspace = KEYSPACE_CONSUL,
+    .keyless = true,
     .keyspace_version = CONSUL_CLUSTER_VERSION,
     .cache_size = sizeof(struct consul_cache),
     .loaded = loaded,

@@ -285,6 +285,7 @@ const struct service stream_service = {
     .types = types,
     .types_count = COUNT_OF(types),
     .keyspace = KEYSPACE_STREAMS,
+    .keyless = true,
     .rows_version = rows_version,
     .due = due,
     .fire = fire,

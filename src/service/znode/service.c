@@ -235,6 +235,7 @@ const struct service znode_service = {
     .types = types,
     .types_count = COUNT_OF(types),
     .keyspace = KEYSPACE_ZNODES,
+    .keyless = true,
     .cache_size = sizeof(struct znode_cache),
     .loaded = loaded,
     .overtake = overtake,

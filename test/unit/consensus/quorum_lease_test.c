@@ -1,6 +1,7 @@
 /* Shares by themselves: a leader and a holder without an engine, whose messages are carried by
  * hand. Whole clusters are in replica/local_reads_test.c. */
 #include "consensus/shared/read_index.h"
+#include "libc_mem.h"
 #include "test.h"
 
 #include "consensus/support_local.h"
@@ -14,6 +15,7 @@ static struct local my;
 static struct election election;
 static struct read_index reads;
 static struct read_index_view view;
+static struct blob *scope; /* of the messages that it hears */
 
 static void lose(const struct local *from, uint16_t to, const struct read_index_message *message,
                  struct effects *effects)
@@ -41,7 +43,7 @@ static void begin(bool leads)
     election_init(&election, &config);
     read_index_init(&reads, &config);
     read_index_start(&reads, &my, 0);
-    view = (struct read_index_view){&my, &election, leads, 5, 5, lose};
+    view = (struct read_index_view){&my, &election, leads, 5, 5, lose, NULL};
     if (leads)
         read_lease_hold(&reads.lease, my.now, LEASE);
 }
@@ -52,6 +54,7 @@ static struct lease_message hear(struct lease_message message)
     uint8_t buffer[HEADER_SIZE_MAX];
     struct input input = {.from = PEER, .header = header_encode(&lease_messages, &message, buffer)};
     struct lease_message answer = {0};
+    input.entry = scope;
     effects_clear(&fx);
     assert_true(local_reads_on_message(&reads, view, &input, &fx));
     if (fx.count > 0)
@@ -73,7 +76,7 @@ static void grant(uint64_t life, uint64_t asked_ns, uint64_t slot)
 static bool reads_at_once(void)
 {
     effects_clear(&fx);
-    read_index_ask(&reads, view, 7, &fx);
+    read_index_ask(&reads, view, &(struct input){.token = 7}, &fx);
     return fx.count == 1 && fx.items[0].kind == EFFECT_READ_OK;
 }
 
@@ -155,9 +158,99 @@ static void no_share_is_given_where_others_count_votes(void **state)
     assert_int_equal(request().lease, 0);
 }
 
+static struct mem mem = {.resize = libc_resize};
+static struct window window;
+static struct window_cell cells[64];
+
+/* The peer holds a lease with the scope "a". */
+static void begin_scoped(void)
+{
+    begin(true);
+    memset(cells, 0, sizeof cells);
+    window_init(&window, &my.config, 0, cells);
+    window.base = window.delivered_upto = 5;
+    view.log = &window;
+    scope = blob_copy(&mem, bytes_text("a"));
+    assert_int_equal(request().slot, 5);
+}
+
+static void end_scoped(void)
+{
+    local_release(&my);
+    blob_drop(scope);
+    scope = NULL;
+    assert_int_equal(mem.used, 0);
+}
+
+/* Returns whether it was announced. */
+static bool propose(bool marked)
+{
+    window_claim(&window, ++view.last)->spared = marked ? 0 : peer_bit(local_peer(&my, PEER));
+    effects_clear(&fx);
+    local_reads_pump(&reads, view, &fx);
+    return fx.count > 0;
+}
+
+static uint64_t limit_after_noting(uint64_t slot)
+{
+    hear((struct lease_message){
+        .kind = SHARE_NOTED, .incarnation = reads.local.incarnation, .slot = slot});
+    return read_index_limit(&reads, &my);
+}
+
+static void only_marked_slots_wait_for_a_holder_with_a_scope(void **state)
+{
+    (void)state;
+    begin_scoped();
+    assert_false(propose(false));
+    assert_int_equal(read_index_limit(&reads, &my), 6);
+    assert_int_equal(request().slot, 5);
+    assert_true(propose(true));
+    assert_false(propose(false));
+    assert_true(propose(true));
+    assert_false(propose(false));
+    assert_int_equal(read_index_limit(&reads, &my), 6);
+    assert_int_equal(request().slot, 9);
+    assert_int_equal(limit_after_noting(7), 8);
+    assert_int_equal(limit_after_noting(9), 10);
+    end_scoped();
+}
+
+static void the_scope_changes_only_between_leases(void **state)
+{
+    (void)state;
+    begin_scoped();
+    propose(false);
+    blob_drop(scope);
+    scope = blob_copy(&mem, bytes_text("b"));
+    assert_int_equal(request().lease, 0);
+    assert_true(bytes_is(engine_lease_scope(&my, 1), "a"));
+    my.now += LEASE;
+    read_lease_hold(&reads.lease, my.now, LEASE);
+    assert_int_equal(request().slot, 6);
+    assert_true(bytes_is(engine_lease_scope(&my, 1), "b"));
+    end_scoped();
+}
+
+static void an_election_marks_the_slots_in_flight(void **state)
+{
+    (void)state;
+    begin_scoped();
+    propose(false);
+    read_index_reset(&reads);
+    assert_int_equal(limit_after_noting(5), 5);
+    assert_int_equal(request().lease, 0);
+    assert_int_equal(fx.count, 2); /* the announcement, and the refusal */
+    assert_int_equal(limit_after_noting(6), 6);
+    end_scoped();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_marked_slots_wait_for_a_holder_with_a_scope),
+        cmocka_unit_test(the_scope_changes_only_between_leases),
+        cmocka_unit_test(an_election_marks_the_slots_in_flight),
         cmocka_unit_test(a_share_counts_from_the_question_and_its_end_goes_with_the_answer),
         cmocka_unit_test(a_read_waits_for_the_slot_that_came_with_the_share),
         cmocka_unit_test(what_was_said_to_an_earlier_life_does_not_count),

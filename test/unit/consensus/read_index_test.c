@@ -35,7 +35,7 @@ static void keep(const struct local *my, uint16_t to, const struct read_index_me
 
 static struct read_index_view view(const struct stage *s)
 {
-    return (struct read_index_view){&s->my, &s->e, s->ready, s->slot, s->slot, keep};
+    return (struct read_index_view){&s->my, &s->e, s->ready, s->slot, s->slot, keep, NULL};
 }
 
 static void stage_init(struct stage *s, bool leads)
@@ -56,7 +56,7 @@ static void stage_init(struct stage *s, bool leads)
 static void ask(struct stage *s, uint64_t token)
 {
     struct read_index_view v = view(s);
-    read_index_ask(&s->reads, v, token, &fx);
+    read_index_ask(&s->reads, v, &(struct input){.token = token}, &fx);
     read_index_pump(&s->reads, v, &fx);
     read_index_check(&s->reads, v, 1);
 }

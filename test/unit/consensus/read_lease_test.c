@@ -56,7 +56,7 @@ static void a_leader_stops_before_its_grantors(void **state)
         read_lease_hold(&leader, shows(&ours, sent), length);
         for (int k = 0; k < 40; k++) {
             uint64_t now = answered + prng_below(&prng, 2 * length);
-            if (read_lease_use(&leader, shows(&ours, now)) != 0)
+            if (read_lease_use(&leader, shows(&ours, now), false) != 0)
                 assert_false(read_lease_lets(&grantor, shows(&theirs, now), 2));
         }
         uint64_t over = arrived + length + length / 10;
@@ -118,18 +118,18 @@ static void a_new_round_is_due_when_half_is_over_and_somebody_reads(void **state
     (void)state;
     struct read_lease lease = lease_of(100 * MS, true);
     assert_false(read_lease_ends(&lease, 0));
-    assert_int_equal(read_lease_use(&lease, 0), 0); /* a use, but none is held */
+    assert_int_equal(read_lease_use(&lease, 0, false), 0); /* a use, but none is held */
     assert_true(read_lease_ends(&lease, 0));
     (void)read_lease_ask(&lease, 0, 1);
     read_lease_hold(&lease, 0, lease.length_ns);
     assert_false(read_lease_ends(&lease, 10 * MS));
-    uint64_t until = read_lease_use(&lease, 10 * MS);
+    uint64_t until = read_lease_use(&lease, 10 * MS, false);
     assert_true(until > 98 * MS && until < 100 * MS);
     assert_false(read_lease_ends(&lease, 40 * MS));
     assert_true(read_lease_ends(&lease, 60 * MS));
-    assert_int_equal(read_lease_use(&lease, until), 0);
+    assert_int_equal(read_lease_use(&lease, until, false), 0);
     read_lease_drop(&lease);
-    assert_int_equal(read_lease_use(&lease, 20 * MS), 0);
+    assert_int_equal(read_lease_use(&lease, 20 * MS, false), 0);
 }
 
 int main(void)

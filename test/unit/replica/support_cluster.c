@@ -129,6 +129,29 @@ static void spread(struct cluster *c, const char *const *regions, uint32_t membe
     cluster_run(c, 8 * SECONDS);
 }
 
+static struct cluster *led_by_first(struct cluster *c)
+{
+    cluster_transfer(c, (uint32_t)cluster_run_until_leader(c, 10 * SECONDS), 0);
+    cluster_run(c, 5 * SECONDS);
+    ensure(cluster_run_until_leader(c, 0) == 0);
+    return c;
+}
+
+struct cluster *cluster_new_prefixed(const char *const *regions, uint32_t members,
+                                     uint32_t founders, uint64_t lease_ns, uint32_t prefixed)
+{
+    struct cluster *c = cluster_new_founded(1, members, founders, 0);
+    c->sim.options.prefixed = prefixed;
+    cluster_choose_prefix(c, 1);
+    spread(c, regions, members, founders, lease_ns, 0);
+    return led_by_first(c);
+}
+
+void cluster_choose_prefix(struct cluster *c, uint32_t choice)
+{
+    c->sim.options.prefix_choice = choice;
+}
+
 struct cluster *cluster_new_adaptive(const char *const *regions, uint32_t members, uint32_t local)
 {
     struct cluster *c = cluster_new_founded(1, members, members, 0);
@@ -143,10 +166,7 @@ struct cluster *cluster_new_far(const char *const *regions, uint32_t members, ui
 {
     struct cluster *c = cluster_new_founded(1, members, founders, 0);
     spread(c, regions, members, founders, lease_ns, local);
-    cluster_transfer(c, (uint32_t)cluster_run_until_leader(c, 10 * SECONDS), 0);
-    cluster_run(c, 5 * SECONDS);
-    ensure(cluster_run_until_leader(c, 0) == 0);
-    return c;
+    return led_by_first(c);
 }
 
 void cluster_begin_without(struct cluster *c, uint32_t member, member_set absent)
@@ -461,7 +481,7 @@ static void ask(struct cluster *c, enum ask_kind kind, uint32_t member,
     struct workload *w = c->sim.workload;
     struct ask *ask = ask_new(w, kind, free_client(w), member);
     ask->command = *command;
-    if (kind == ASK_WRITE || kind == ASK_READ || kind == ASK_STALE)
+    if (kind == ASK_WRITE || kind == ASK_READ || kind == ASK_STALE || kind == ASK_TXN_READ)
         history_note(ask);
     ask_submit(ask);
 }
@@ -510,6 +530,14 @@ static void ask_range(struct cluster *c, enum ask_kind kind, uint32_t member)
 void cluster_read(struct cluster *c, uint32_t member)
 {
     ask_range(c, ASK_READ, member);
+}
+
+void cluster_ask(struct cluster *c, uint32_t member, const struct command *command)
+{
+    enum ask_kind kind = command->kind == COMMAND_RANGE ? ASK_READ : ASK_WRITE;
+    if (command->kind == COMMAND_TXN && command_txn_read_only(&command->txn))
+        kind = ASK_TXN_READ;
+    ask(c, kind, member, command);
 }
 
 void cluster_read_recent(struct cluster *c, uint32_t member)

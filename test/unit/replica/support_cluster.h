@@ -159,6 +159,13 @@ struct cluster *cluster_new_far(const char *const *regions, uint32_t members, ui
 struct cluster *cluster_new_adaptive(const char *const *regions, uint32_t members, uint32_t local);
 /* A client changes how the members agree. */
 void cluster_change_to(struct cluster *cluster, uint32_t via, const struct replica_change *change);
+/* Like cluster_new_far. The members in `prefixed` read the prefix k000 locally. */
+struct cluster *cluster_new_prefixed(const char *const *regions, uint32_t members,
+                                     uint32_t founders, uint64_t lease_ns, uint32_t prefixed);
+/* Members that start from now on have this prefix of lab/sim/prefixes.c, counted from 1. */
+void cluster_choose_prefix(struct cluster *cluster, uint32_t choice);
+/* A client sends this read or write, whose data must outlive the cluster. */
+void cluster_ask(struct cluster *cluster, uint32_t member, const struct command *command);
 /* How often its code ran. */
 uint64_t cluster_turns(const struct cluster *cluster, uint32_t member);
 /* Puts and reads that succeeded. */
