@@ -267,6 +267,7 @@ struct slow_quorum {
     uint64_t fatals;      /* of the run, when it began */
     uint64_t slot;        /* the last that a leader has applied, */
     uint64_t progress_ns; /* and when */
+    uint32_t switch_step; /* how far the slow log is with its next segment; 0: it does not wait */
 };
 
 struct outage {

@@ -58,8 +58,12 @@ void slow_apply_count_stall(struct sim_member *m)
     struct sim *sim = m->sim;
     bool leads = m->replica->role == ROLE_LEADER;
     uint64_t slot = machine_slot(m->replica->machine);
-    /* Service time stops half an election timeout after evidence, which may precede the apply. */
-    uint64_t stalls_at = m->applied_at + sim->options.election_ns / 4;
+    /* Service time stops half an election timeout after evidence, which may precede the apply. An
+     * apply does not show that a quorum is heard, because its votes may have come far apart. */
+    uint64_t now = replica_now(m->replica);
+    uint64_t unheard = leads ? now - min_u64(now, engine_quorum_heard(m->replica->engine, now)) : 0;
+    uint64_t evidence = min_u64(m->applied_at, sim->now - min_u64(sim->now, unheard));
+    uint64_t stalls_at = evidence + sim->options.election_ns / 4;
     if (leads && sim->now > stalls_at) {
         sim->stalled_ns += sim->now - max_u64(stalls_at, m->stall_counted_at);
         m->stall_counted_at = sim->now;

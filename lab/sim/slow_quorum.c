@@ -3,6 +3,7 @@
  * and others are killed until every quorum needs it. The cluster must keep committing, and a leader
  * that survives must keep the leadership, because no other member could do better.
  */
+#include "journal/log/log.h"
 #include "replica/internal.h"
 #include "sim/internal.h"
 
@@ -61,6 +62,18 @@ bool slow_quorum_begin(struct sim *sim, struct sim_member *leader)
     return true;
 }
 
+/* Simulated segments are so small that a log often waits for the next. That takes three more syncs,
+ * in turn with those of a snapshot and of trimming, so each of them counts as progress. */
+static void note_segment_switch(struct sim *sim)
+{
+    struct slow_quorum *q = &sim->slow_quorum;
+    const struct journal *journal = q->slow->replica != NULL ? q->slow->replica->journal : NULL;
+    uint32_t step = journal != NULL && journal->waiting ? 1 + journal->spare.state : 0;
+    if (step != q->switch_step && q->switch_step != 0)
+        q->progress_ns = sim->now;
+    q->switch_step = step;
+}
+
 enum sick_outcome slow_quorum_watch(struct sim *sim)
 {
     struct slow_quorum *q = &sim->slow_quorum;
@@ -73,6 +86,7 @@ enum sick_outcome slow_quorum_watch(struct sim *sim)
         q->slot = machine_slot(leader->replica->machine);
         q->progress_ns = sim->now;
     }
+    note_segment_switch(sim);
     if (leader != NULL)
         sickness_write(sim, leader);
     if (leader != NULL && q->leader != NULL && leader != q->leader)

@@ -174,7 +174,9 @@ static uint64_t disk_time(struct sim_member *m, const struct disk_job *job)
     if (!syncs)
         mean = mean / 8 + 1;
     uint64_t took = mean / 4 + draw_exponential(&sim->streams[STREAM_DISK], mean);
-    if (syncs && m->sickness == SICK_SLOW_DISK)
+    /* The real world does not sync the directory after it has failed to remove a file. */
+    bool missing = job->op == DISK_REMOVE && disk_find(&m->disk, job->name) == NULL;
+    if (syncs && !missing && m->sickness == SICK_SLOW_DISK)
         return took + m->severity;
     if (sim->now >= m->disk_slow_until)
         return took;
