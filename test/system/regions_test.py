@@ -131,6 +131,10 @@ def farthest(run, check):
     cluster.wait_until("reads are local at 700 ms", lambda: read_ms(m3) < 300)
     cluster.wait_until("the status is healthy at 700 ms", lambda: synod(made, "status").returncode == 0)
     check("the leader has stayed", made.leader() is m1)
+    made.as_root("member", "rank", "m1", "2")
+    began = time.monotonic()
+    cluster.wait_until("reads are local again after a reconfiguration", lambda: read_ms(m3) < 300)
+    cluster.say(f"  that took {time.monotonic() - began:.1f} s")
     made.place({("clients", member.name): 700 for member in made.members})
     endpoints = ",".join(f"{made.scheme}://{member.far_endpoint}" for member in made.members)
     for command in (["put", KEY.decode(), "far"], ["get", KEY.decode()], ["member", "list"], ["status"]):

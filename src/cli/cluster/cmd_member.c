@@ -36,7 +36,7 @@ static const struct options_spec spec = {
         "  acks      show or set where members send acknowledgements: to the leader (MODE leader)\n"
         "            or to every voter (MODE direct). With direct, a write from a remote region\n"
         "            takes one round trip to the leader instead of two. It requires multipaxos,\n"
-        "            and that no member uses --read-mode local\n\n"
+        "            and that no member uses --read-mode local or --local-read-prefix\n\n"
         "Reconfiguration is online: writes pause for a few milliseconds during the election.\n"
         "Each change except update starts a new, numbered configuration in the same log.\n"
         "synod member engine shows the current number, which --era takes.\n\n"
