@@ -50,7 +50,7 @@ struct command_type {
      * keyspaces alone use 150% of the quota. */
     bool overdraws;
     bool returns_operation; /* the client gets the result of `operation`, so its size is checked */
-    bool keyless;           /* see command_is_keyless */
+    bool confined;          /* see command_is_confined */
     bool capped;            /* what it adds depends on the state: it is proposed with a `ceiling` */
 };
 
@@ -59,7 +59,7 @@ struct service {
     const struct command_type *types; /* by INDEX_OF */
     uint32_t types_count;
     unsigned keyspace; /* the number of its keyspace, below KEYSPACES_MAX; 0: it has none */
-    bool keyless;      /* all its commands are: see command_is_keyless */
+    bool confined;     /* all its commands are: see command_is_confined */
     /* The cluster version that a backup requires if that keyspace has rows; 0:
      * CLOCK_CLUSTER_VERSION. */
     uint16_t keyspace_version;
@@ -82,7 +82,7 @@ struct service {
 
     /* Timers, which the service keeps in its keyspace. `due` returns when the first expires on the
      * log clock, or CLOCK_NEVER. `fire` runs and removes that timer, and returns its share of
-     * CLOCK_TIMERS_MAX, at least 1. It must not change a key, because a TICK is keyless. */
+     * CLOCK_TIMERS_MAX, at least 1. It must not change a key, because a TICK is confined. */
     uint64_t (*due)(const struct machine *machine);
     uint32_t (*fire)(struct machine *machine);
 };
@@ -102,12 +102,13 @@ extern const unsigned services_end;
 
 /* NULL for a kind that this program does not know. */
 const struct command_type *command_type(enum command_kind kind);
-/* True if it is known to change no key, no history of a key, no permission and no member. Then it
- * need not wait for members that read a prefix locally. */
-static inline bool command_is_keyless(enum command_kind kind)
+/* True if it is known to change no permission, no member, and no key or history outside its
+ * `operation`. Then only that operation decides whether it waits for members that read a prefix
+ * locally. */
+static inline bool command_is_confined(enum command_kind kind)
 {
     const struct command_type *type = command_type(kind);
-    return type != NULL && (type->keyless || services[SERVICE_OF(kind)]->keyless);
+    return type != NULL && (type->confined || services[SERVICE_OF(kind)]->confined);
 }
 
 /* For `visits`: the number of keys that deleting the rows with this prefix counts as. */

@@ -168,8 +168,10 @@ def first_token(run, check):
         subprocess.run([run.binary, *words, "--endpoints", m1.client_url], env=run.environment(), capture_output=True, check=True)
     cluster.wait_until("the distant member requires a login", lambda: m3.status(5, patient=True) is None)
     token = m1.api.Authenticate(api.AuthenticateRequest(name="root", password="secret"), timeout=30).token
-    status = m3.api.Status(api.StatusRequest(), timeout=30, metadata=(("token", token),))
-    check("a distant member accepts the first token at once", status.leader != 0)
+    calls = [method.future(request, timeout=30, metadata=(("token", token),)) for method, request in (
+        (m3.api.Status, api.StatusRequest()), (m3.api.Put, api.PutRequest(key=KEY)), (m3.api.LeaseGrant, api.LeaseGrantRequest(TTL=60)),
+        (m3.api.Range, api.RangeRequest(key=KEY, serializable=True)))]
+    check.equal("a distant member accepts the first token at once", {call.code() for call in calls}, {grpc.StatusCode.OK})
     made.stop()
 
 

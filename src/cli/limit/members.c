@@ -46,7 +46,7 @@ enum exit_code limits_open(struct limits *limits, const struct rpc_method *metho
         fputs("synod limit: the endpoint runs etcd or an older release of Synod\n", stderr);
         return EXIT_CODE_FAILED;
     }
-    roster_call(roster, ROSTER_ALL, method, request, session->timeout_ms);
+    roster_call(roster, ROSTER_ALL, method, request, session->synod->timeout_ms);
     code = EXIT_CODE_OK;
     for (size_t i = 0; i < roster->count && code == EXIT_CODE_OK; i++)
         code = explain_rejection(&roster->members[i].rpc->status);
@@ -59,5 +59,5 @@ void limits_change(struct limits *limits, const struct rpc_method *method,
     member_set responded = 0;
     for (size_t i = 0; i < limits->roster.count; i++)
         responded |= (member_set)(limits_of(&limits->roster.members[i]) != NULL) << i;
-    roster_call(&limits->roster, responded, method, request, limits->session->timeout_ms);
+    roster_call(&limits->roster, responded, method, request, limits->session->synod->timeout_ms);
 }

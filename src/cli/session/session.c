@@ -202,8 +202,8 @@ enum exit_code session_follow(struct session *session, struct synod_task *task, 
         if (reply->status == SYNOD_OK) {
             if (iteration % 16 == 0) /* for the signals */
                 uv_run(&session->client.loop, UV_RUN_NOWAIT);
-        } else if (patient ||
-                   synod_outage_ms(session->synod, &outage) <= (int64_t)session->timeout_ms) {
+        } else if (patient || synod_outage_ms(session->synod, &outage) <=
+                                  (int64_t)session->synod->timeout_ms) {
             uv_run(&session->client.loop, UV_RUN_ONCE);
         } else {
             print_safely(stderr, "synod %s: %s\n", session->command, outage.message);

@@ -177,8 +177,8 @@ enum exit_code endpoints_status(struct session *session, bool cluster, struct li
     }
     cluster = cluster && !only_proxied(roster);
     size_t listed = cluster ? 0 : session->endpoints_count;
-    struct target *targets = targets_call(session, &rpc_status, &request.base, session->timeout_ms,
-                                          session->endpoints, listed);
+    struct target *targets = targets_call(session, &rpc_status, &request.base,
+                                          session->synod->timeout_ms, session->endpoints, listed);
     rows.of = allocated(calloc(listed + MEMBERS_MAX, sizeof *rows.of));
     for (; rows.count < listed; rows.count++) {
         rows.of[rows.count] =
@@ -186,7 +186,8 @@ enum exit_code endpoints_status(struct session *session, bool cluster, struct li
         spares += target_is_spare(targets, listed, rows.count);
     }
     (void)roster_step(roster);
-    roster_call(roster, cluster ? ROSTER_ALL : 0, &rpc_status, &request.base, session->timeout_ms);
+    roster_call(roster, cluster ? ROSTER_ALL : 0, &rpc_status, &request.base,
+                session->synod->timeout_ms);
     for (size_t i = 0; cluster && i < roster->count; i++) {
         const struct roster_member *member = &roster->members[i];
         if (member->contact != NULL)

@@ -163,7 +163,7 @@ void survey_take(struct survey *survey, struct session *session)
     json_t *earlier = json_incref(survey->best != NULL ? survey->best : survey->earlier);
     survey_release(survey);
     survey->earlier = earlier;
-    struct roster roster = {&session->client.loop, session->client.grpc, session->timeout_ms,
+    struct roster roster = {&session->client.loop, session->client.grpc, session->synod->timeout_ms,
                             .query = survey_question(survey).query,
                             .document = json_incref(earlier)};
     session_resolve(session);

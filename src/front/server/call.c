@@ -250,9 +250,8 @@ void call_message(struct call *call, struct bytes message)
     if (call->finished || (guarded && !early && !call_require_store(call)))
         return;
     /* An early call is admitted after its read, when the users and the fence are known. */
-    enum refusal refusal = early ? REFUSAL_NONE : call_admitted(call);
-    early |= refusal == REFUSAL_TOKEN_INVALID && access_token_is_ahead(call);
-    if (!early && !call_passes(call, refusal))
+    early = early || access_token_is_ahead(call);
+    if (!early && !call_passes(call, call_admitted(call)))
         return;
     if (method_lasts(call_method(call)) && list_empty(&call->lasting))
         list_push(&call->front->lasting, &call->lasting);

@@ -119,19 +119,24 @@ static bool overlaps(struct bytes prefixes, const struct key_range *range)
 }
 
 /* Looks at both branches of a transaction. Decoding has bounded the depth. */
-static bool may_affect(struct bytes prefixes, const struct command *command)
+static bool writes_into(struct bytes prefixes, const struct command *op)
 {
-    if (command->kind == COMMAND_PUT)
-        return overlaps(prefixes, &(struct key_range){.key = command->put.key});
-    if (command->kind == COMMAND_DELETE)
-        return overlaps(prefixes, &command->delete.range);
-    if (command->kind != COMMAND_TXN)
-        return command->kind != COMMAND_RANGE && !command_is_keyless(command->kind);
-    for (uint32_t i = 0; i < txn_size(&command->txn); i++) {
-        if (may_affect(prefixes, txn_at(&command->txn, i)))
+    if (op->kind == COMMAND_PUT)
+        return overlaps(prefixes, &(struct key_range){.key = op->put.key});
+    if (op->kind == COMMAND_DELETE)
+        return overlaps(prefixes, &op->delete.range);
+    for (uint32_t i = 0; op->kind == COMMAND_TXN && i < txn_size(&op->txn); i++) {
+        if (writes_into(prefixes, txn_at(&op->txn, i)))
             return true;
     }
     return false;
+}
+
+static bool may_affect(struct bytes prefixes, const struct command *command)
+{
+    struct command storage;
+    const struct command *op = command_operation(command, &storage);
+    return !command_is_confined(command->kind) || (op != NULL && writes_into(prefixes, op));
 }
 
 static member_set spared_by(const struct replica *r, struct bytes encoded, member_set holders,

@@ -160,7 +160,7 @@ void leases_adopt_checkpoints(struct machine *machine)
 static const struct command_type types[] = {
     [INDEX_OF(COMMAND_LEASE_GRANT)] = {.cluster_version = 1,
                                        .data = true,
-                                       .keyless = true,
+                                       .confined = true,
                                        .code = code_lease,
                                        .check = check_grant,
                                        .authorize = authorize_grant,
@@ -181,7 +181,7 @@ static const struct command_type types[] = {
                                         .visits = visits,
                                         .apply = apply_expire},
     [INDEX_OF(COMMAND_LEASE_CHECKPOINT)] = {.cluster_version = CLUSTER_VERSION_LEASE_CHECKPOINTS,
-                                            .keyless = true,
+                                            .confined = true,
                                             .code = code_checkpoint,
                                             .apply = apply_checkpoint},
 };

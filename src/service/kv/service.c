@@ -235,8 +235,8 @@ static void describe_copy(struct text *fields, const struct command *command)
 }
 
 #define OPERATION                                                                                  \
-    .cluster_version = 1, .data = true, .code = code_operation, .operation = itself,               \
-    .authorize = authorize_operation, .returns_operation = true
+    .cluster_version = 1, .data = true, .confined = true, .code = code_operation,                  \
+    .operation = itself, .authorize = authorize_operation, .returns_operation = true
 
 static const struct command_type types[] = {
     [INDEX_OF(COMMAND_PUT)] = {OPERATION, .apply = apply_put, .foresee = foresee_put,

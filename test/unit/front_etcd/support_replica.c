@@ -338,6 +338,23 @@ void replica_read(struct replica *replica, struct request *request)
     submit(replica, request, FAKE_READ, NULL, 0);
 }
 
+bool replica_covers_query(const struct replica *replica, const struct range_query *query)
+{
+    (void)replica, (void)query;
+    return false;
+}
+
+bool replica_covers_txn(const struct replica *replica, const struct txn *txn)
+{
+    (void)replica, (void)txn;
+    return false;
+}
+
+void replica_read_covered(struct replica *replica, struct request *request)
+{
+    replica_read(replica, request);
+}
+
 bool replica_recent(const struct replica *replica)
 {
     return replica->bound_ms == 0 || replica->age_ms <= replica->bound_ms;

@@ -3,6 +3,7 @@
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
 #include "service/kv/command.h"
+#include "service/stream/command.h"
 #include "service/users/command.h"
 #include "test.h"
 
@@ -119,6 +120,29 @@ static void only_writes_that_may_affect_the_prefix_wait(void **state)
     finish(c);
 }
 
+static uint64_t settle_ms(struct cluster *c, const char *key)
+{
+    struct command write = put(key);
+    struct command transaction = txn(&write, NULL);
+    struct stream_settlement item = {.id = {1, 1}};
+    struct command settle = {.kind = COMMAND_STREAM_SETTLE};
+    *STREAM_COMMAND(&settle) = (struct stream_command){
+        .name = bytes_text("jobs"),
+        .group = bytes_text("workers"),
+        .settle = {.items = &item, .items_count = 1, .txn = &transaction.txn}};
+    return write_ms(c, settle);
+}
+
+static void the_transaction_of_another_service_waits_like_any_other(void **state)
+{
+    struct cluster *c = begin(*state);
+    settle_ms(c, "k001"); /* it may raise the cluster version */
+    take_lease(c, TOKYO, "k000");
+    assert_true(settle_ms(c, "k000") >= FAR_MS - 1);
+    assert_true(settle_ms(c, "k001") <= NEAR_MS + 1 || *state == &engine_mencius);
+    finish(c);
+}
+
 static void only_reads_inside_the_prefix_are_local(void **state)
 {
     struct cluster *c = begin(*state);
@@ -178,6 +202,8 @@ int main(void)
         void *engine = (void *)(uintptr_t)engines_all[i];
         const struct CMUnitTest tests[] = {
             cmocka_unit_test_prestate(only_writes_that_may_affect_the_prefix_wait, engine),
+            cmocka_unit_test_prestate(the_transaction_of_another_service_waits_like_any_other,
+                                      engine),
             cmocka_unit_test_prestate(only_reads_inside_the_prefix_are_local, engine),
             cmocka_unit_test_prestate(
                 a_covered_read_waits_neither_for_other_writes_nor_for_other_reads, engine),

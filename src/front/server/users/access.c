@@ -49,8 +49,12 @@ static enum refusal identify_token(struct call *call, struct bytes token)
 
 bool access_token_is_ahead(struct call *call)
 {
+    if (call->stream.token.size == 0 || call->front->replica == NULL || call->logged_in ||
+        call_method(call)->access == ACCESS_ANYBODY)
+        return false;
     const struct users *users = front_users(call->front);
-    if (call->stream.token.size == 0)
+    if (!users->enabled ||
+        identify_token(call, buffer_bytes(&call->stream.token)) != REFUSAL_TOKEN_INVALID)
         return false;
     return call->login != NULL ? call->login->who.revision > users->revision
                                : login_needs_secret(call->front);

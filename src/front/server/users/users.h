@@ -19,7 +19,8 @@ void access_log_out(struct call *call);
 /* The checks return REFUSAL_NONE, TOKEN_INVALID, USER_EMPTY, USER_CHANGED or DENIED, based on the
  * current state. This one checks the method's `access`. */
 enum refusal access_method(struct call *call);
-/* Might the call's token only be invalid because this member lags behind the one that issued it? */
+/* Is the call's token invalid here, perhaps only because this member lags behind the one that
+ * issued it? */
 bool access_token_is_ahead(struct call *call);
 enum refusal access_any_user(struct call *call);
 enum refusal access_root(struct call *call);
