@@ -87,6 +87,10 @@ enum sick_outcome slow_quorum_watch(struct sim *sim)
         q->progress_ns = sim->now;
     }
     note_segment_switch(sim);
+    /* A killed leader that may be applying a slow entry is not replaced yet. */
+    if (leader == NULL && q->slow->replica != NULL &&
+        engine_excused_silence(q->slow->replica->engine) > 0)
+        q->progress_ns = sim->now;
     if (leader != NULL)
         sickness_write(sim, leader);
     if (leader != NULL && q->leader != NULL && leader != q->leader)
