@@ -230,6 +230,7 @@ void member_timer(struct sim_member *m)
     m->sim->timers[m->index].at = TIME_NEVER;
     trace_fold(m->sim, TRACE_TIMER, m->index, 0, 0);
     m->sim->running = m;
+    slow_apply_count_stall(m);
     m->world_events.on_timer(m->world_events.owner);
     m->sim->running = NULL;
     after_iteration(m);

@@ -174,6 +174,7 @@ struct ask *ask_new(struct workload *w, enum ask_kind kind, uint32_t client, uin
     ask->number = ++w->ask_next;
     ask->call_ns = sim_now(w->sim);
     ask->complete = w->oracle->complete;
+    ask->revision = w->truth->revision;
     list_push(&w->asks, &ask->link);
     w->asks_count++;
     w->clients[client].ask = ask;

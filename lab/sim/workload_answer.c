@@ -291,11 +291,10 @@ static bool ask_read_holds(struct ask *ask)
 }
 
 /* The revision at which the history has a read. A covered one may report a lower revision than
- * clients have seen, but its result must hold at theirs too. */
+ * other members had applied, but its result must hold at theirs too. */
 static int64_t revision_in_history(const struct ask *ask, int64_t reported)
 {
-    int64_t seen = truth_at_slot(ask->workload->truth, ask->complete)->revision;
-    return ask->covered && seen > reported ? seen : reported;
+    return ask->covered && ask->revision > reported ? ask->revision : reported;
 }
 
 void on_read(struct request *request, enum status status, const struct result *result)

@@ -57,6 +57,7 @@ struct ask {
     bool recorded;     /* it is in the history */
     uint32_t history;  /* its index there */
     uint64_t complete; /* the highest slot that clients had seen when it began */
+    int64_t revision;  /* the highest that any member had applied then */
     struct command command;
     int64_t lease;
     uint32_t epoch; /* of the lease */

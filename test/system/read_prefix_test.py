@@ -112,13 +112,13 @@ class Mirror(threading.Thread):
 
 def raise_revisions(operations):
     """A covered read must also hold at the revision that earlier calls had seen, so the checkers get that one. Returns how many rose."""
-    done = sorted((one for one in operations if one.outcome == "ok" and not one.serializable), key=lambda one: one.returned)
+    done = sorted((one for one in operations if one.outcome == "ok"), key=lambda one: one.returned)
     returns, seen = [one.returned for one in done], [0, *itertools.accumulate((one.revision for one in done), max)]
     raised = 0
     for one in done:
         key = "" if one.compares is not None else one.do[0].get("get") or one.do[0].get("range", "")
         least = seen[bisect.bisect_left(returns, one.call)]
-        if key.startswith(PREFIXES[one.through]) and one.revision < least:
+        if key.startswith(PREFIXES[one.through]) and not one.serializable and one.revision < least:
             one.revision, raised = least, raised + 1
     return raised
 

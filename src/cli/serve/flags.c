@@ -180,7 +180,7 @@ const struct option serve_flags[] = {
      .help =
          "read the keys under these prefixes locally. Puts and deletions of other keys do not wait "
          "for this member. "
-         "Can be repeated: at most 16 prefixes of 128 bytes. Needs clock drift below 1%. The "
+         "Can be repeated: at most 16 prefixes of up to 128 bytes. Needs clock drift below 1%. The "
          "revision in the header of such a read can be below that of a completed write to other "
          "keys. So these keys must not be used by Kubernetes, or by a client that reads other keys "
          "at that revision, as etcd's STM does"},
