@@ -9,6 +9,7 @@
     500 /* no advertised URL is dialled while a listed endpoint has this time                      \
          */
 #define BRIEF_TIMEOUT_MS 2000
+#define ROUND_TRIPS_AN_ANSWER 6 /* TCP, TLS, HTTP/2 and a call, with two to spare */
 
 const struct rpc_method rpc_health = {"/synod.Cluster/Health", &synod__health_response__descriptor,
                                       NULL};
@@ -23,11 +24,27 @@ static const struct rpc_method rpc_watch = {"/etcdserverpb.Watch/Watch",
 
 /* --- Identifying ------------------------------------------------------------------------------ */
 
+/* A member may be as far away as a listed endpoint and the longest link between members. */
+static uint64_t farthest_ms(const struct roster *roster)
+{
+    const json_t *pairs = json_object_get(roster->document, "round_trips");
+    uint64_t listed_ms = 0;
+    uint64_t link_us = 0;
+    for (size_t i = 0; i < roster->listed_count; i++)
+        listed_ms = max_u64(listed_ms, roster->contacts[i].connection.distance_ms);
+    for (size_t i = 0; i < json_array_size(pairs); i++)
+        link_us =
+            max_u64(link_us, (uint64_t)field_number(json_array_get(pairs, i), "round_trip_us"));
+    return listed_ms + link_us / 1000;
+}
+
 /* Once one member has answered, it reports on the others, so they get less time. */
 static uint64_t timeout_of(const struct roster *roster)
 {
-    return roster->document != NULL ? max_u64(BRIEF_TIMEOUT_MS, roster->timeout_ms * 2 / 5)
-                                    : roster->timeout_ms;
+    if (roster->document == NULL)
+        return roster->timeout_ms;
+    uint64_t distant_ms = min_u64(ROUND_TRIPS_AN_ANSWER * farthest_ms(roster), roster->timeout_ms);
+    return max_u64(max_u64(BRIEF_TIMEOUT_MS, roster->timeout_ms * 2 / 5), distant_ms);
 }
 
 static void ask(struct contact *contact, const struct rpc_method *method)

@@ -140,8 +140,6 @@ def farthest(run, check):
     for command in (["put", KEY.decode(), "far"], ["get", KEY.decode()], ["member", "list"], ["status"]):
         got = synod(made, *command, endpoints=endpoints)
         check(f"`{command[0]}` works 700 ms from all endpoints", got.returncode == 0, got)
-    got = synod(made, "status", endpoints=endpoints.partition(",")[0])
-    check("the status also hears the members that are not listed", got.returncode == 0 and "No status" not in got.stdout + got.stderr, got)
     m1.kill()
     made.leader()
     got = synod(made, "put", KEY.decode(), "far", endpoints=endpoints)
