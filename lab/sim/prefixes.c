@@ -1,6 +1,6 @@
-/* Members that read only some prefixes locally: which prefixes each incarnation has, and which
- * slots matter to its reads according to the reference model. */
-#include "sim/oracle_internal.h"
+/* Members that read only some prefixes locally: which prefixes each incarnation has, extra reads of
+ * them, and which slots matter to those reads according to the reference model. */
+#include "sim/workload_internal.h"
 
 /* The workload's keys are k000, k001 and so on, and the first three are hot. */
 static const char *const choices[] = {"k000", "k002", "k01", "k001", "k00", "x"};
@@ -16,6 +16,32 @@ struct sim_prefixes sim_prefixes(const struct sim *sim, uint32_t index)
     if ((options->prefixed >> index & 1) == 0 || first == COUNT_OF(choices) - 1)
         return (struct sim_prefixes){0};
     return (struct sim_prefixes){&choices[first], 1 + (uint32_t)(drawn >> 32 & 1)};
+}
+
+static void on_probed(struct request *request, enum status status, const struct result *result)
+{
+    (void)status, (void)result;
+    request->done = NULL;
+}
+
+void prefixes_cancel(struct workload *w, uint32_t index)
+{
+    if (w->probes[index].done != NULL)
+        replica_cancel(&w->probes[index]);
+    w->probes[index].done = NULL;
+}
+
+void prefixes_probe(void *owner, uint64_t unused)
+{
+    struct workload *w = owner;
+    (void)unused;
+    for (uint32_t i = 0; i < sim_members(w->sim) && !w->stopped; i++) {
+        if (sim_prefixes(w->sim, i).count == 0 || w->probes[i].done != NULL ||
+            sim_paused(w->sim, i) || !workload_up(w, i))
+            continue;
+        request_init(&w->probes[i], on_probed);
+        replica_read_covered(sim_replica(w->sim, i), &w->probes[i]);
+    }
 }
 
 static bool is_covered(struct sim_prefixes prefixes, struct bytes key)

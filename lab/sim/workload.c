@@ -185,6 +185,8 @@ void ask_end(struct ask *ask)
 {
     struct workload *w = ask->workload;
     uint32_t client = ask->client;
+    if (w->options->prefixed != 0 && !w->stopped && ask->kind != ASK_READ && ask->kind != ASK_STALE)
+        sim_at(w->sim, sim_now(w->sim), prefixes_probe, w, 0);
     w->clients[client].ask = NULL;
     ask_free(ask);
     if (!w->stopped)
@@ -422,6 +424,7 @@ void workload_member_up(struct workload *w, uint32_t index)
 void workload_member_down(struct workload *w, uint32_t index)
 {
     watches_member_down(w, index);
+    prefixes_cancel(w, index);
     for (uint32_t i = 0; i < WORKLOAD_PARTS_MAX; i++) {
         if (w->parts[i] != NULL)
             workload_parts[i]->member_down(w->parts[i], index);
@@ -461,6 +464,8 @@ void workload_calm(struct workload *w)
 void workload_stop(struct workload *w)
 {
     w->stopped = true;
+    for (uint32_t i = 0; i < sim_members(w->sim); i++)
+        prefixes_cancel(w, i);
 }
 
 /* Waits for leases that have yet to expire. lease_judge() reports those that are overdue. */

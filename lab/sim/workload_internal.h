@@ -171,6 +171,7 @@ struct workload {
     uint32_t heard[ASK_KINDS]; /* answered, at any time */
     uint32_t recorded_puts;    /* successes that the history must contain */
     uint32_t recorded_reads;
+    struct request probes[MEMBERS_MAX]; /* prefixes.c; pending while `done` is set */
     struct workload_counts counts;
     void *parts[WORKLOAD_PARTS_MAX];
 };
@@ -213,6 +214,13 @@ void on_stale_read(struct request *request, enum status status, const struct res
 
 /* Notes that the client will never learn the outcome of this request. */
 void answer_lost(struct ask *ask);
+
+/* --- prefixes.c ------------------------------------------------------------------------------ */
+
+/* For sim_at, with the workload. Begins a covered read at each member with prefixes, which the
+ * oracle on read indexes judges. A stale one is likeliest just after a write has completed. */
+void prefixes_probe(void *owner, uint64_t unused);
+void prefixes_cancel(struct workload *w, uint32_t index);
 
 /* --- workload_lease.c ------------------------------------------------------------------------ */
 
