@@ -5,6 +5,7 @@
  * Invariant: all product code is called from this loop, through a member. A simulated crash can
  * therefore return to the loop with one longjmp, and nothing else on the stack is lost.
  */
+#include "replica/internal.h"
 #include "sim/internal.h"
 
 #include <stdarg.h>
@@ -332,6 +333,14 @@ bool sim_star(const struct sim *sim)
 bool sim_paused(const struct sim *sim, uint32_t index)
 {
     return sim->members[index].paused;
+}
+
+struct sim_prefixes sim_prefixes(const struct sim *sim, uint32_t index)
+{
+    const struct replica *r = sim->members[index].replica;
+    if (r == NULL)
+        return (struct sim_prefixes){0};
+    return (struct sim_prefixes){r->config.read_prefixes, r->config.read_prefixes_count};
 }
 
 uint64_t sim_incarnation(const struct sim *sim, uint32_t index)

@@ -368,7 +368,7 @@ static uint8_t rank_of(const struct sim_member *m)
 static enum status open_replica(struct sim_member *m, struct text *error)
 {
     const struct sim_options *o = &m->sim->options;
-    struct sim_prefixes prefixes = sim_prefixes(m->sim, m->index);
+    struct sim_prefixes prefixes = sim_draw_prefixes(m->sim, m->index);
     bool local = (o->local_reads >> m->index & 1) != 0;
     struct replica_config config = {.world = &m->world,
                                     .mem = &m->pool.mem,

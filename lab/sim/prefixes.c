@@ -5,7 +5,7 @@
 /* The workload's keys are k000, k001 and so on, and the first three are hot. */
 static const char *const choices[] = {"k000", "k002", "k01", "k001", "k00", "x"};
 
-struct sim_prefixes sim_prefixes(const struct sim *sim, uint32_t index)
+struct sim_prefixes sim_draw_prefixes(const struct sim *sim, uint32_t index)
 {
     const struct sim_options *options = sim_options(sim);
     uint64_t drawn = hash_fold(hash_fold(options->seed, index), sim_incarnation(sim, index));
@@ -36,8 +36,8 @@ void prefixes_probe(void *owner, uint64_t unused)
     struct workload *w = owner;
     (void)unused;
     for (uint32_t i = 0; i < sim_members(w->sim) && !w->stopped; i++) {
-        if (sim_prefixes(w->sim, i).count == 0 || w->probes[i].done != NULL ||
-            sim_paused(w->sim, i) || !workload_up(w, i))
+        if (w->probes[i].done != NULL || sim_paused(w->sim, i) || !workload_up(w, i) ||
+            sim_prefixes(w->sim, i).count == 0)
             continue;
         request_init(&w->probes[i], on_probed);
         replica_read_covered(sim_replica(w->sim, i), &w->probes[i]);

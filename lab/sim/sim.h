@@ -89,7 +89,9 @@ struct sim_prefixes {
     const char *const *of;
     uint32_t count;
 };
-/* The prefixes that the machine's current incarnation reads locally (prefixes.c). */
+/* The prefixes that the machine is to read locally if it boots now (prefixes.c). */
+struct sim_prefixes sim_draw_prefixes(const struct sim *sim, uint32_t index);
+/* Those of its running process. */
 struct sim_prefixes sim_prefixes(const struct sim *sim, uint32_t index);
 
 /* Fails the run, which then ends soon. Only the first violation is recorded. `oracle` is a stable
