@@ -188,6 +188,39 @@ struct steady {
 bool steady_measure(struct demo *demo, uint32_t puts, uint32_t gets, uint32_t passes,
                     uint64_t warmup_ms, struct steady *ret_steady);
 
+/* demo_load.c */
+struct put_figures {
+    double per_second;
+    double mean_ms;
+    double median_ms;
+};
+
+/* Puts through `count` members from `first` on. `load` has the connections to each, the streams,
+ * the durations and the values. If no put succeeds, it fails the demo. */
+struct put_figures demo_puts(struct demo *demo, size_t first, size_t count,
+                             struct bench_config load);
+/* Results are comparable only if the same member leads in all. False after a message. */
+bool demo_lead_from_first(struct demo *demo, bool direct_acks);
+/* The term in which the first member leads; 0 if it does not. */
+uint64_t demo_leading_term(struct demo *demo);
+/* Warns if that is no longer `term`. `where` follows the engine's name in the warning. */
+void demo_check_term(struct demo *demo, uint64_t term, const char *where);
+
+/* equal_sites.c */
+struct equal_row {
+    const struct engine_ops *engine;
+    bool direct_acks;
+    double single_ms; /* this and the following are measured */
+    double per_second;
+    double overloaded_per_second;
+};
+
+/* Runs a cluster of its own in `demo`. False after a message. */
+bool equal_sites_measure(struct demo *demo, unsigned port, uint64_t duration_ms,
+                         struct equal_row *row);
+void equal_sites_print(const struct equal_row *rows, size_t count);
+void equal_sites_json(const struct equal_row *rows, size_t count, struct json *json);
+
 /* Leaves in session->endpoints those that answer and have a leader, unless that is none of them.
  * With `leader_only` it leaves the leader, or returns false after a message. */
 bool bench_choose_endpoints(struct session *session, bool leader_only);

@@ -1,14 +1,11 @@
 /* synod bench engines: runs every consensus algorithm under the same loads, locally and with
  * simulated latency between regions. Each engine gets clusters of its own, one at a time. */
 #include "cli/bench/bench.h"
-#include "cli/cluster/cluster.h"
 #include "consensus/engine.h"
 
 #include "net/http/client.h"
 #include "plan/plan.h"
 #include "quorum/quorum.h"
-
-#include "synod.pb-c.h"
 
 #include <math.h>
 
@@ -30,8 +27,10 @@ static const struct option flags[] = {
      .help = "acknowledgement modes to compare across regions: leader, direct (where supported)"},
     {"regions", OPTION_LIST, .hint = "PLACE,...", .preset = "virginia,dublin,tokyo",
      .help = "simulate the latency between these cloud regions, with one member in each"},
-    {"far-only", OPTION_BOOL, .help = "skip the local cluster"},
-    {"near-only", OPTION_BOOL, .help = "skip the multi-region cluster"},
+    {"far-only", OPTION_BOOL, .help = "run only the multi-region cluster"},
+    {"near-only", OPTION_BOOL, .help = "run only the local cluster"},
+    {"equal-only", OPTION_BOOL,
+     .help = "run only the three equally distant sites, which --regions skips"},
     {"port", OPTION_NUMBER, .preset = "12379", .minimum = 1,
      .maximum = 65535 - 3 * DEMO_MEMBERS_MAX, .help = "first port to use; each member needs three"},
     {"duration", OPTION_DURATION, .group = "Measuring", .preset = "2s", .minimum = 100 * MILLION,
@@ -63,6 +62,14 @@ static const struct options_spec spec = {
         "Across regions, the prediction of synod plan is shown in brackets, and ALL AT ONCE is\n"
         "a mean. PUT (median) and GET (mean) are measured under a steady load of one put per\n"
         "second and linearizable gets at every member.\n\n"
+        "Last come three sites that are 100 ms apart, the case for which Mencius and Fast Paxos\n"
+        "were invented. Multi-Paxos also runs with direct acknowledgements.\n\n"
+        "  ONE PUT       median put latency through a follower, with no other writers\n"
+        "  PUTS/S        throughput over links of 20 Mbit/s, with 240 puts of 4,000 bytes in\n"
+        "                flight at each site\n"
+        "  OVERLOADED    the same, with twice as many in flight\n"
+        "  LINKS' LIMIT  what the links could carry without any overhead\n"
+        "  PAPER         what the Mencius paper (2008) reports for this experiment\n\n"
         "All members and the load generator share this machine, so compare rows with each\n"
         "other and do not rely on the absolute figures.\n"
         "Exit codes: 0 success, 1 a cluster failed, 2 usage error.\n",
@@ -110,52 +117,23 @@ struct race {
     struct demo demo;
     struct results near;
     struct results apart;
+    struct equal_row equal[RESULTS_MAX];
+    size_t equal_count;
 };
-
-static const char *failure_cause(const struct bench *bench)
-{
-    if (bench->interrupted)
-        return "interrupted";
-    return bench->messages_count > 0 ? bench->messages[0].status.message : "no answer";
-}
 
 /* Puts through `count` members from `first` on. Returns their latency, or under `full` load their
  * rate. */
 static double measure_puts(struct race *race, size_t first, size_t count, bool full)
 {
-    struct demo *demo = &race->demo;
-    struct grpc_endpoint endpoints[DEMO_MEMBERS_MAX];
-    struct cli_host host;
-    if (demo->failure[0] != '\0')
-        return 0;
-    for (size_t i = 0; i < count; i++)
-        endpoints[i] = demo->members[first + i].endpoint;
-    struct bench bench = {.client = &host, .endpoints = endpoints, .endpoints_count = count};
-    bench.config = (struct bench_config){.kind = BENCH_PUT,
-                                         .connections = (full ? CONNECTIONS : 1) * count,
-                                         .streams = full ? STREAMS : 1,
-                                         .duration_ns = race->load_ns,
-                                         .until_success = true,
-                                         .warmup_ns = race->load_ns / 4,
-                                         .timeout_ms = 10000,
-                                         .keys = 10000,
-                                         .key_size = 16,
-                                         .value_size = 256,
-                                         .prefix = "bench/",
-                                         .quiet = true};
-    const struct histogram *puts = &bench.series[SERIES_WRITE];
-    cli_host_init(&host, NULL);
-    if (!bench_run(&bench) || puts->count == 0 || bench.interrupted)
-        demo_fail(demo, "%s: puts through %s failed: %s", demo->engine, demo->members[first].name,
-                  failure_cause(&bench));
-    else if (puts->count <= bench.config.connections * bench.config.streams)
-        fprintf(stderr, "%s: too few puts through %s for a reliable figure; raise --duration\n",
-                demo->engine, demo->members[first].name);
-    cli_host_release(&host);
-    demo->interrupted |= bench.interrupted;
+    struct bench_config load = {.connections = full ? CONNECTIONS : 1,
+                                .streams = full ? STREAMS : 1,
+                                .duration_ns = race->load_ns,
+                                .warmup_ns = race->load_ns / 4,
+                                .value_size = 256};
+    struct put_figures puts = demo_puts(&race->demo, first, count, load);
     if (full)
-        return (double)puts->count * 1e9 / (double)(bench.ended_ns - bench.started_ns);
-    return (race->far ? histogram_mean(puts) : (double)histogram_quantile(puts, 0.5)) / 1e6;
+        return puts.per_second;
+    return race->far ? puts.mean_ms : puts.median_ms;
 }
 
 static bool measure_loads(struct race *race, struct figures *measured)
@@ -251,21 +229,15 @@ static struct figures predict(const struct race *race, const struct plan_layout 
 }
 
 /* Places the members in their regions by setting the delays of their links. */
-static bool spread(struct race *race, struct plan_layout *layout)
+static void spread(struct race *race, struct plan_layout *layout)
 {
     struct demo *demo = &race->demo;
-    Synod__ChangeRequest change = SYNOD__CHANGE_REQUEST__INIT;
-    char direct[] = "direct";
-    change.acks = direct;
-    if (layout->direct_acks && demo_call(demo, demo->members, &rpc_change, &change.base) == NULL)
-        return false;
     for (uint32_t a = 0; a < race->members; a++) {
         layout->sites[demo_node(demo, a) - 1] = a;
         for (uint32_t b = 0; b < race->members; b++)
             demo_link(demo, a, b)->round_trip_ms = (uint32_t)race->world.rtt[a][b];
     }
     layout->leader = demo_node(demo, 0) - 1U;
-    return true;
 }
 
 /* The order matters. After collisions, Fast Paxos runs classic rounds for a long time. After reads,
@@ -281,33 +253,18 @@ static bool measure_far(struct race *race, struct result *result)
            (race->steady_only || loads_first || measure_loads(race, &result->measured));
 }
 
-/* The term in which the first member leads; 0 if it does not. It asks the initial leader, which
- * has seen the transfer succeed. */
-static uint64_t leading_term(struct demo *demo)
-{
-    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    const Etcdserverpb__StatusResponse *status =
-        demo_call(demo, demo->leader, &rpc_status, &request.base);
-    return status != NULL && status->leader == demo->members[0].id ? status->raftterm : 0;
-}
-
 /* Results are comparable only if the same member leads in all: the first. */
 static void measure(struct race *race, struct result *result)
 {
     struct demo *demo = &race->demo;
-    Etcdserverpb__MoveLeaderRequest move = ETCDSERVERPB__MOVE_LEADER_REQUEST__INIT;
-    move.targetid = demo->members[0].id;
-    if (demo_call(demo, demo->leader, &rpc_move_leader, &move.base) == NULL ||
-        (race->far && !spread(race, &result->layout)))
+    if (!demo_lead_from_first(demo, result->layout.direct_acks))
         return;
-    uint64_t term = leading_term(demo);
+    if (race->far)
+        spread(race, &result->layout);
+    uint64_t term = demo_leading_term(demo);
     if (!(race->far ? measure_far(race, result) : measure_near(race, result)))
         return;
-    if (leading_term(demo) != term || term == 0)
-        fprintf(stderr,
-                "%s%s: an election took place during the run, so its figures are not comparable; "
-                "repeat it on an idle machine\n",
-                demo->engine, race->far ? " across regions" : "");
+    demo_check_term(demo, term, race->far ? " across regions" : "");
     if (!(race->far && race->steady_only) && step_kill(demo))
         result->measured.outage = demo->outage_ms;
 }
@@ -450,16 +407,37 @@ static void write_results(const struct race *race, bool far, struct json *json)
     json_array_end(json);
 }
 
+static void show_progress(const struct engine_ops *engine, const char *where, size_t i,
+                          size_t count)
+{
+    if (terminal_stdout())
+        fprintf(stderr, "\r\033[K%s%s, %zu of %zu ...", engine->name, where, i + 1, count);
+}
+
+static bool clear_progress(bool held)
+{
+    if (terminal_stdout())
+        fprintf(stderr, "\r\033[K");
+    return held;
+}
+
 static bool run_all(struct race *race, struct results *results)
 {
     for (size_t i = 0; i < results->count; i++) {
-        if (terminal_stdout())
-            fprintf(stderr, "\r\033[K%s%s, %zu of %zu ...", results->of[i].layout.engine->name,
-                    race->far ? ", across regions" : "", i + 1, results->count);
-        bool held = run_engine(race, &results->of[i]);
-        if (terminal_stdout())
-            fprintf(stderr, "\r\033[K");
-        if (!held)
+        show_progress(results->of[i].layout.engine, race->far ? ", across regions" : "", i,
+                      results->count);
+        if (!clear_progress(run_engine(race, &results->of[i])))
+            return false;
+    }
+    return true;
+}
+
+static bool run_equal(struct race *race)
+{
+    for (size_t i = 0; i < race->equal_count; i++) {
+        struct equal_row *row = &race->equal[i];
+        show_progress(row->engine, ", at equal distances", i, race->equal_count);
+        if (!clear_progress(equal_sites_measure(&race->demo, race->port, race->duration_ms, row)))
             return false;
     }
     return true;
@@ -501,6 +479,9 @@ static enum exit_code read_engines(const struct options *options, struct race *r
             ensure(race->apart.count < RESULTS_MAX);
             if (mode == 0)
                 race->near.of[race->near.count++].layout = layout;
+            if (layout.reads == PLAN_QUORUM && plan_possible(&layout))
+                race->equal[race->equal_count++] =
+                    (struct equal_row){.engine = layout.engine, .direct_acks = layout.direct_acks};
             if ((reads >> layout.reads & 1) && (acks >> layout.direct_acks & 1) &&
                 plan_possible(&layout))
                 race->apart.of[race->apart.count++].layout = layout;
@@ -548,13 +529,15 @@ static enum exit_code read_regions(const struct options *options, struct race *r
     return EXIT_CODE_OK;
 }
 
-static void print_json(const struct race *race, bool near, bool far)
+static void print_json(const struct race *race, bool near, bool far, bool equal)
 {
     struct json json = json_begin();
     if (near)
         write_results(race, false, &json);
     if (far)
         write_results(race, true, &json);
+    if (equal)
+        equal_sites_json(race->equal, race->equal_count, &json);
     json_end(&json);
 }
 
@@ -565,8 +548,14 @@ static enum exit_code run(struct options *options)
     if (read_regions(options, race) != EXIT_CODE_OK || read_engines(options, race) != EXIT_CODE_OK)
         return EXIT_CODE_USAGE;
     bool json = options_bool(options, "json");
-    bool near = !options_bool(options, "far-only");
-    bool far = !options_bool(options, "near-only");
+    bool equal_only = options_bool(options, "equal-only");
+    bool near = !options_bool(options, "far-only") && !equal_only;
+    bool far = !options_bool(options, "near-only") && !equal_only;
+    bool equal = equal_only || (near && far && !options_given(options, "regions"));
+    if (equal_only && (options_bool(options, "far-only") || options_bool(options, "near-only") ||
+                       options_given(options, "regions")))
+        return usage_error(options,
+                           "--equal-only conflicts with --near-only, --far-only and --regions");
     race->steady_only = options_bool(options, "steady-only");
     race->passes = (uint32_t)options_number(options, "passes");
     race->port = (unsigned)options_number(options, "port");
@@ -580,8 +569,12 @@ static enum exit_code run(struct options *options)
         return EXIT_CODE_FAILED;
     if (far && !json)
         print_far(race);
+    if (equal && !run_equal(race))
+        return EXIT_CODE_FAILED;
+    if (equal && !json)
+        equal_sites_print(race->equal, race->equal_count);
     if (json)
-        print_json(race, near, far);
+        print_json(race, near, far, equal);
     return EXIT_CODE_OK;
 }
 

@@ -41,6 +41,7 @@ struct demo_member {
 struct relay {
     struct relay_link {
         _Atomic uint32_t round_trip_ms;
+        _Atomic uint32_t bytes_a_second;                 /* of each connection; 0: unlimited */
         _Atomic bool cut;                                /* traffic is held back */
     } links[DEMO_MEMBERS_MAX + 1][DEMO_MEMBERS_MAX + 1]; /* from node, to node */
 };

@@ -1,6 +1,6 @@
 /*
- * The demo's relay: makes links between local members slow, or cuts them. A relay process in front
- * of each member accepts its peers' connections, with one thread for each direction.
+ * The demo's relay: makes links between local members slow or narrow, or cuts them. A relay process
+ * in front of each member accepts its peers' connections, with one thread for each direction.
  *
  * Invariant: bytes are forwarded in order, after half the link's round-trip time.
  */
@@ -12,6 +12,10 @@
 
 #define FLOW_BYTES_MAX (64u << 20) /* in flight; then its sender waits */
 #define CUT_LOOK_NS (50 * MILLISECOND)
+/* A narrow link queues little, as a router does, so the rest waits at its sender. */
+#define NARROW_QUEUE_NS (20 * MILLISECOND)
+#define NARROW_READ_BYTES 8192
+#define NARROW_SOCKET_BYTES 65536
 
 struct chunk {
     struct list link;
@@ -27,17 +31,24 @@ struct flow {
     const struct relay_link *link;
     struct list chunks;
     size_t bytes;
+    uint64_t busy_ns; /* a narrow link sends what it has taken until then; 0: it was never narrow */
 };
 
 /* These return false when the connection has ended. */
 static bool flow_read(struct flow *flow)
 {
     uint8_t bytes[64 * 1024];
-    ssize_t size = read(flow->from, bytes, sizeof bytes);
+    uint32_t rate = flow->link->bytes_a_second;
+    ssize_t size = read(flow->from, bytes, rate != 0 ? NARROW_READ_BYTES : sizeof bytes);
     struct chunk *chunk = size > 0 ? malloc(sizeof *chunk + (size_t)size) : NULL;
     if (chunk == NULL)
         return false;
-    chunk->due_ns = uv_hrtime() + flow->link->round_trip_ms * MILLISECOND / 2;
+    uint64_t leaves_ns = max_u64(uv_hrtime(), flow->busy_ns);
+    if (rate != 0 && flow->busy_ns == 0)
+        setsockopt(flow->from, SOL_SOCKET, SO_RCVBUF, &(int){NARROW_SOCKET_BYTES}, sizeof(int));
+    if (rate != 0)
+        flow->busy_ns = leaves_ns += (uint64_t)size * SECOND / rate;
+    chunk->due_ns = leaves_ns + flow->link->round_trip_ms * MILLISECOND / 2;
     chunk->size = (size_t)size;
     memcpy(chunk->bytes, bytes, chunk->size);
     list_push(&flow->chunks, &chunk->link);
@@ -61,7 +72,11 @@ static bool flow_step(struct flow *flow)
         list_remove(at);
         free(chunk);
     }
-    struct pollfd input = {.fd = flow->from, .events = flow->bytes < FLOW_BYTES_MAX ? POLLIN : 0};
+    bool queue_full = flow->busy_ns > uv_hrtime() + NARROW_QUEUE_NS;
+    if (queue_full)
+        wait_ns = min_u64(wait_ns, NARROW_QUEUE_NS / 4);
+    struct pollfd input = {.fd = flow->from,
+                           .events = flow->bytes < FLOW_BYTES_MAX && !queue_full ? POLLIN : 0};
     struct timespec wait = {(time_t)(wait_ns / SECOND), (long)(wait_ns % SECOND)};
     return ppoll(&input, 1, &wait, NULL) <= 0 || flow_read(flow);
 }
