@@ -14,8 +14,8 @@
 #define STREAMS 12U     /* and puts in flight on each */
 #define PAPER_PAXOS 540
 #define PAPER_MENCIUS 1550
-/* A full link holds about a second of writes, so its load runs for several durations. */
-#define NARROW_DURATIONS 3
+/* The links idle while a load begins and ends, so it runs for several durations. */
+#define NARROW_DURATIONS 4
 
 static void set_links(struct demo *demo, uint32_t bytes_a_second)
 {
@@ -27,12 +27,20 @@ static void set_links(struct demo *demo, uint32_t bytes_a_second)
     }
 }
 
-/* Without a warm-up, whose puts would take the links' time and not be counted. */
-static double narrow_rate(struct demo *demo, size_t streams, uint64_t duration_ns)
+/* The values alone. A leader sends each over both its links, and an owner of slots only its own.
+ * Fast Paxos is held to its classic rounds, which concurrent writes force on it. */
+static double links_limit(const struct equal_row *row)
+{
+    return (double)LINK_BYTES / VALUE_BYTES * (row->engine->owner != NULL ? SITES : 1);
+}
+
+/* A put takes seconds here, so the load has no warm-up and runs until all its puts have ended. A
+ * fixed duration would leave out more of the links' work, the more puts are in flight. */
+static double narrow_rate(struct demo *demo, size_t streams, uint64_t puts)
 {
     struct bench_config load = {.connections = CONNECTIONS,
                                 .streams = streams,
-                                .duration_ns = NARROW_DURATIONS * duration_ns,
+                                .total = puts,
                                 .value_size = VALUE_BYTES,
                                 .values = VALUES_RANDOM};
     return demo_puts(demo, 0, SITES, load).per_second;
@@ -50,9 +58,10 @@ static void measure(struct demo *demo, uint64_t duration_ns, struct equal_row *r
     set_links(demo, 0);
     uint64_t term = demo_leading_term(demo);
     row->single_ms = demo_puts(demo, 1, 1, single).median_ms;
+    uint64_t puts = (uint64_t)links_limit(row) * NARROW_DURATIONS * duration_ns / SECOND;
     set_links(demo, LINK_BYTES);
-    row->per_second = narrow_rate(demo, STREAMS, duration_ns);
-    row->overloaded_per_second = narrow_rate(demo, (size_t)2 * STREAMS, duration_ns);
+    row->per_second = narrow_rate(demo, STREAMS, puts);
+    row->overloaded_per_second = narrow_rate(demo, (size_t)2 * STREAMS, puts);
     if (demo->failure[0] == '\0')
         demo_check_term(demo, term, " at equal distances");
 }
@@ -68,13 +77,6 @@ bool equal_sites_measure(struct demo *demo, unsigned port, uint64_t duration_ms,
     if (demo_open(demo, port, "", true) && step_start(demo))
         measure(demo, max_u64(duration_ms, (uint64_t)10 * ROUND_TRIP_MS) * MILLISECOND, row);
     return demo_close(demo);
-}
-
-/* The values alone. A leader sends each over both its links, and an owner of slots only its own.
- * Fast Paxos is held to its classic rounds, which concurrent writes force on it. */
-static double links_limit(const struct equal_row *row)
-{
-    return (double)LINK_BYTES / VALUE_BYTES * (row->engine->owner != NULL ? SITES : 1);
 }
 
 /* 0: the paper has no figure. */
