@@ -32,15 +32,9 @@ struct batch {
     uint64_t opened_ns; /* when its first command came */
     uint64_t sent_ns;   /* last time */
     bool sent;          /* false: to be sent, or sent again */
-    bool extra;         /* see BATCHES_EXTRA_MAX */
+    bool extra;         /* see BATCHES_EXTRA_MAX and pacing_is_slice */
     uint32_t count;
     uint32_t writes;
-};
-
-struct forwarded_batch {
-    struct list link;
-    struct blob *entry;
-    struct batch_header header;
 };
 
 /* Reserves twice the size of the last batch, so that the buffer rarely has to move. */
@@ -66,21 +60,9 @@ void proposals_init(struct replica *r)
     p->resend_pause = RESEND_NS;
     p->entry_max = min_u64(r->config.record_bytes - ENTRY_RECORD_OVERHEAD, ENTRY_BYTES_MAX);
     p->entry_usual = min_u64(p->entry_max, ENTRY_BYTES_USUAL);
-    p->batch_target = p->entry_usual / 8;
+    p->batch_target = p->closes_at = p->entry_usual / 8;
+    p->pacing.wake_ns = TIME_NEVER;
     open_batch(r, BATCH_HEADER_SIZE);
-}
-
-/* Passes the batch's reference to the caller. */
-static struct blob *forwarded_take(struct replica *r, struct list *link)
-{
-    struct proposals *p = &r->proposals;
-    struct forwarded_batch *batch = container_of(link, struct forwarded_batch, link);
-    struct blob *entry = batch->entry;
-    ensure(p->forwarded_bytes >= entry->size);
-    p->forwarded_bytes -= entry->size;
-    list_remove(&batch->link);
-    mem_free(r->mem, batch, sizeof *batch);
-    return entry;
 }
 
 static void batch_free(struct replica *r, struct batch *batch)
@@ -109,8 +91,7 @@ void proposals_renew(struct replica *r)
 void proposals_release(struct replica *r)
 {
     proposals_skip(r, UINT64_MAX);
-    while (!list_empty(&r->proposals.forwarded))
-        blob_drop(forwarded_take(r, r->proposals.forwarded.next));
+    forwarded_drop_all(r);
     queues_expire(r, &r->proposals.queues, TIME_NEVER);
     queues_release(&r->proposals.queues);
     buffer_release(&r->proposals.open);
@@ -137,6 +118,8 @@ static void close_batch(struct replica *r)
     batch->weight = batch->entry->size + p->open_saved + p->open_copies;
     batch_header_store(batch->entry->data, &header);
     blob_seal(batch->entry);
+    batch->extra = pacing_is_slice(p, batch->weight);
+    p->extra_count += batch->extra;
     list_init(&batch->requests);
     list_splice(&batch->requests, &p->open_requests);
     list_push(&p->batches, &batch->link);
@@ -214,7 +197,7 @@ static bool open_is_full(const struct proposals *p, const struct write_summary *
 {
     return p->open_count > 0 &&
            (summary->large ||
-            blob_begun(&p->open) + p->open_saved + p->open_copies >= p->batch_target ||
+            blob_begun(&p->open) + p->open_saved + p->open_copies >= p->closes_at ||
             p->open_count + summary->count >= BATCH_COMMANDS_MAX);
 }
 
@@ -325,8 +308,8 @@ static uint32_t open_fill(struct replica *r, uint32_t most)
 static bool bypasses_queues(const struct proposals *p, struct sender sender,
                             const struct command *commands, uint32_t count)
 {
-    return sender.connection == 0 || (count == 1 && command_type(commands->kind)->renews &&
-                                      p->overtaken < p->batch_target / 2);
+    return sender.connection == 0 ||
+           (count == 1 && command_type(commands->kind)->renews && p->overtaken < p->closes_at / 2);
 }
 
 enum status proposals_add(struct replica *r, struct request *const *requests,
@@ -453,12 +436,6 @@ static bool log_has_capacity(const struct replica *r)
     return r->ops->capacity(r->engine) > 0 && !replica_disk_lags(r);
 }
 
-/* A resent batch may have been applied meanwhile. */
-static bool forwarded_is_new(const struct replica *r, const struct batch_header *header)
-{
-    return header->sequence > machine_session(r->machine, header->origin, header->incarnation);
-}
-
 /* Over a long round trip, even a light load fills the pipeline. False if the open batch must wait.
  */
 static bool close_extra_batch(struct replica *r)
@@ -470,8 +447,9 @@ static bool close_extra_batch(struct replica *r)
         blob_begun(&p->open) + p->open_saved + p->open_copies > BATCH_EXTRA_BYTES)
         return false;
     close_batch(r);
-    container_of(p->batches.prev, struct batch, link)->extra = true;
-    p->extra_count++;
+    struct batch *batch = container_of(p->batches.prev, struct batch, link);
+    p->extra_count += !batch->extra;
+    batch->extra = true;
     return true;
 }
 
@@ -492,6 +470,7 @@ static struct batch *first_unsent(struct replica *r)
 bool proposals_prepare(struct replica *r)
 {
     struct proposals *p = &r->proposals;
+    pacing_prepare(r);
     if (!metadata_incarnation_is_durable(r))
         return false;
     if (p->proposer != route(r)) { /* no batch may overtake one that took the old route */
@@ -499,30 +478,6 @@ bool proposals_prepare(struct replica *r)
         proposals_resend(r);
     }
     return true;
-}
-
-/* How many node numbers have their turn before this one. */
-static uint16_t turns_before(const struct proposals *p, uint16_t origin)
-{
-    return (uint16_t)(origin - p->origin_last - 1);
-}
-
-/* The oldest batch of the origin whose turn is next, if the engine has capacity for it; or NULL. */
-static struct forwarded_batch *next_forwarded(struct replica *r)
-{
-    struct proposals *p = &r->proposals;
-    struct forwarded_batch *next = NULL;
-    if (list_empty(&p->forwarded) || !replica_proposes(r) || !log_has_capacity(r))
-        return NULL;
-    list_each (at, &p->forwarded) {
-        struct forwarded_batch *batch = container_of(at, struct forwarded_batch, link);
-        if (!forwarded_is_new(r, &batch->header))
-            blob_drop(forwarded_take(r, at));
-        else if (next == NULL ||
-                 turns_before(p, batch->header.origin) < turns_before(p, next->header.origin))
-            next = batch;
-    }
-    return next;
 }
 
 /* The next own batch that the engine has capacity for, borrowed; or NULL. If another member
@@ -548,6 +503,8 @@ static struct blob *next_own(struct replica *r)
                 (void)open_fill(r, 1);
             continue;
         }
+        if (to == r->self && !pacing_admits(r, batch->weight))
+            return NULL;
         ensure(!batch->sent && metadata_incarnation_is_durable(r));
         batch->sent = true;
         batch->sent_ns = replica_now(r);
@@ -561,43 +518,25 @@ static struct blob *next_own(struct replica *r)
 struct blob *proposals_next(struct replica *r)
 {
     struct proposals *p = &r->proposals;
-    struct forwarded_batch *forwarded = next_forwarded(r);
+    bool takes_forwarded = !list_empty(&p->forwarded) && replica_proposes(r) && log_has_capacity(r);
+    struct forwarded_batch *forwarded = takes_forwarded ? forwarded_next(r) : NULL;
     bool idle = p->batches_count == 0 && p->open_count == 0 && queues_idle(&p->queues);
-    if (!idle && (forwarded == NULL ||
-                  turns_before(p, r->self) < turns_before(p, forwarded->header.origin))) {
+    if (!idle && (forwarded == NULL || !forwarded_precedes_own(r, forwarded))) {
         struct blob *own = next_own(r);
         if (own != NULL) {
             p->origin_last = r->self;
             return blob_keep(own);
         }
     }
-    if (forwarded == NULL)
-        return NULL;
-    p->origin_last = forwarded->header.origin;
-    return forwarded_take(r, &forwarded->link);
+    return forwarded != NULL ? forwarded_take(r, forwarded) : NULL;
 }
 
 void proposals_resend(struct replica *r)
 {
     list_each (at, &r->proposals.batches)
         container_of(at, struct batch, link)->sent = false;
-    while (r->role == ROLE_FOLLOWER && !list_empty(&r->proposals.forwarded))
-        blob_drop(forwarded_take(r, r->proposals.forwarded.next));
-}
-
-/* A leader or candidate queues the batch. A follower drops it, and its origin sends it again. */
-void proposals_on_forward(struct replica *r, struct blob *entry)
-{
-    struct proposals *p = &r->proposals;
-    struct batch_header header;
-    if (entry == NULL || r->role == ROLE_FOLLOWER || p->forwarded_bytes >= replica_backlog_max(r) ||
-        batch_header_load(blob_bytes(entry), &header) != STATUS_OK || !forwarded_is_new(r, &header))
-        return;
-    struct forwarded_batch *batch = mem_alloc(r->mem, sizeof *batch);
-    batch->entry = blob_keep(entry);
-    batch->header = header;
-    list_push(&p->forwarded, &batch->link);
-    p->forwarded_bytes += entry->size;
+    if (r->role == ROLE_FOLLOWER)
+        forwarded_drop_all(r);
 }
 
 static struct batch *batch_find(struct replica *r, uint64_t sequence)
@@ -627,7 +566,7 @@ bool proposals_check_entry(struct replica *r, struct bytes entry)
 {
     struct batch_header header;
     if (batch_header_load(entry, &header) != STATUS_OK || header.origin != r->self ||
-        header.incarnation != r->incarnation || !forwarded_is_new(r, &header))
+        header.incarnation != r->incarnation || !proposals_is_new(r, &header))
         return true;
     const struct batch *batch = batch_find(r, header.sequence);
     if (batch != NULL && is_same_batch(blob_bytes(batch->entry), entry))
@@ -762,7 +701,8 @@ void proposals_expire(struct replica *r, uint64_t now)
 uint64_t proposals_wake(const struct replica *r)
 {
     const struct proposals *p = &r->proposals;
-    uint64_t wake = requests_wake(&p->open_requests, queues_wake(r, &p->queues));
+    uint64_t wake =
+        requests_wake(&p->open_requests, min_u64(queues_wake(r, &p->queues), p->pacing.wake_ns));
     list_each (at, &p->batches) {
         const struct batch *batch = container_of(at, struct batch, link);
         wake = requests_wake(&batch->requests, min_u64(wake, resend_at(r, batch)));

@@ -37,8 +37,6 @@ bool proposals_prepare(struct replica *r);
  * batch take turns. If another member proposes, this forwards this member's batches to it. */
 struct blob *proposals_next(struct replica *r);
 
-/* MESSAGE_FORWARD. */
-void proposals_on_forward(struct replica *r, struct blob *entry);
 /* The request that waits for the command that is being applied, or NULL. */
 struct request *proposals_request(struct replica *r, uint64_t sequence, uint32_t index);
 /* The encoded command of such a request. */
@@ -59,6 +57,32 @@ bool proposals_were_reverted(const struct replica *r);
 void proposals_expire(struct replica *r, uint64_t now);
 uint64_t proposals_wake(const struct replica *r);
 void proposals_check(const struct replica *r);
+
+/* --- forwarded.c ------------------------------------------------------------------------------ */
+
+struct forwarded_batch;
+
+/* MESSAGE_FORWARD. A leader or candidate queues the batch. A follower drops it, and its origin
+ * sends it again. */
+void proposals_on_forward(struct replica *r, struct blob *entry);
+/* Is this batch not applied here yet? */
+bool proposals_is_new(const struct replica *r, const struct batch_header *header);
+/* The oldest batch of the origin whose turn is next, or NULL. */
+struct forwarded_batch *forwarded_next(struct replica *r);
+/* Does its turn come before that of this member's own batches? */
+bool forwarded_precedes_own(const struct replica *r, const struct forwarded_batch *batch);
+/* Removes the batch, and returns the reference to its entry. */
+struct blob *forwarded_take(struct replica *r, struct forwarded_batch *batch);
+void forwarded_drop_all(struct replica *r);
+
+/* --- pacing.c --------------------------------------------------------------------------------- */
+
+/* Call in each loop iteration. Sets the size at which batches are closed. */
+void pacing_prepare(struct replica *r);
+/* Is a batch that closes now a slice, which does not count against BATCHES_INFLIGHT_MAX? */
+bool pacing_is_slice(const struct proposals *p, uint64_t weight);
+/* May this member propose a batch of its own now? If so, the caller must propose it. */
+bool pacing_admits(struct replica *r, uint64_t weight);
 
 /* --- reconfigure.c ---------------------------------------------------------------------------- */
 

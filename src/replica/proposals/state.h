@@ -1,5 +1,5 @@
-/* The state of batches.c, which alone may touch it. struct replica embeds it, because every write
- * uses it. */
+/* The state of batches.c, forwarded.c and pacing.c, which alone may touch it. struct replica embeds
+ * it, because every write uses it. */
 #ifndef SYNOD_REPLICA_PROPOSALS_STATE_H
 #define SYNOD_REPLICA_PROPOSALS_STATE_H
 
@@ -12,6 +12,15 @@
 #define BATCHES_EXTRA_MAX 56U
 #define BATCH_EXTRA_EVERY_NS (4 * MILLISECOND)
 #define BATCH_EXTRA_BYTES 16384U
+
+struct pacing {
+    uint32_t group_count; /* slices of the current group, which is full above `group_max` */
+    uint32_t group_max;
+    uint64_t group_lsn; /* a full group is sent once this record is durable; 0: not known yet */
+    bool group_is_out;
+    uint64_t until_ns; /* batches may be held back until then */
+    uint64_t wake_ns;
+};
 
 struct proposals {
     uint64_t sequence_next; /* of the open batch */
@@ -31,9 +40,11 @@ struct proposals {
     uint64_t backlog_bytes;
     size_t entry_max;    /* the limit for an entry with one large write of keys */
     size_t entry_usual;  /* the limit for any other entry */
-    size_t batch_target; /* a batch is closed at this size */
-    uint16_t proposer;   /* the member to which the batches in flight were sent */
-    bool reverted; /* the log has a batch of this incarnation that this process did not send */
+    size_t batch_target; /* a batch is closed at this size, */
+    size_t closes_at;    /* or at this smaller one while the member paces */
+    struct pacing pacing;
+    uint16_t proposer; /* the member to which the batches in flight were sent */
+    bool reverted;     /* the log has a batch of this incarnation that this process did not send */
     uint64_t resend_pause;
     struct resend_wait busy_wait;
     uint64_t resend_held_ns;    /* no batch times out before, because the link was busy */

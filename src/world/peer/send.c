@@ -10,6 +10,7 @@
 /* An empty socket is not checked again for this long. Every client request reads the state of the
  * links, but a backlog matters only if it lasts for a good part of a timeout. */
 #define DRAINED_MS 10
+#define LARGE_WRITE_BYTES 16384U /* after such a write it is checked at once */
 
 uint64_t send_queued(const struct peer *peer)
 {
@@ -88,6 +89,8 @@ void send_write(struct peer *peer)
         return;
     }
     peer->counters.bytes_sent += peer->writing.size;
+    if (peer->writing.size >= LARGE_WRITE_BYTES)
+        peer->drained_ms = 0;
     if (waits == 0)
         send_done(&peer->stream);
 }
