@@ -87,9 +87,10 @@ enum sick_outcome slow_quorum_watch(struct sim *sim)
         q->progress_ns = sim->now;
     }
     note_segment_switch(sim);
-    /* A killed leader that may be applying a slow entry is not replaced yet. */
-    if (leader == NULL && q->slow->replica != NULL &&
-        engine_excused_silence(q->slow->replica->engine) > 0)
+    /* A killed leader or owner of slots is not replaced while it may be applying a slow entry. */
+    const struct replica *judge = leader != NULL ? leader->replica : q->slow->replica;
+    if (judge != NULL && (leader == NULL || judge->ops->owner != NULL) &&
+        engine_excused_silence(judge->engine) > 0)
         q->progress_ns = sim->now;
     if (leader != NULL)
         sickness_write(sim, leader);
