@@ -96,7 +96,7 @@ def printed(run, name, command, *more):
 
 
 def engines(run, _):
-    return [printed(run, "engines", "synod bench engines --duration 1s")]
+    return [printed(run, "engines", "synod bench engines")]
 
 
 def locks(run, _):

@@ -203,13 +203,17 @@ def engines(run, check):
     """Far apart, a put is slower by what the distances say; nearby it is not."""
     told = subprocess.run([run.binary, "bench", "engines", "--engines", "multipaxos", "--json",
                            "--duration", "200ms", "--port", ports_in_a_row(run, 9)],
-                          stdout=subprocess.PIPE, check=False, timeout=120)
+                          stdout=subprocess.PIPE, check=False, timeout=180)
     check.equal("it ends well", told.returncode, 0)
     found = json.loads(told.stdout)
     near, far = found["near"][0], found["far"][0]
     check("a put between Virginia, Dublin and Tokyo takes a round trip of 74 ms or more",
           min(far["put_us"]) > 73000 > max(near["put_us"]), str(found))
     check("two others accept each put, and say so", near["messages_per_put"] >= 4, str(near))
+    plain, direct = found["equal"]
+    check("at 100 ms, a follower's put takes two round trips, or one with direct acknowledgements",
+          plain["put_us"] > 200000 > direct["put_us"] > 100000, str(found["equal"]))
+    check("narrow links limit the rate", 0 < plain["puts_per_second"] < plain["limit_puts_per_second"], str(plain))
 
 
 def paused_engines(run, check):

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Kubernetes' API server and controllers on Synod, with TLS and users, by the files of examples/kubernetes/.
 
-The control plane begins on a real etcd and is moved by its backup, under a watch. Then controllers make pods, and a
-member is killed every minute while a client writes. In the end all is killed, and a new API server, whose caches are
+The control plane begins on a real etcd and is moved by its backup, under a watch. Then controllers make pods, and under
+each engine the leader is killed while clients write at all members. In the end all is killed, and a new API server, whose caches are
 empty, must show what the old one acknowledged. There are no nodes: pods stay pending.
 """
 import http.client
@@ -19,6 +19,7 @@ import time
 
 import cluster
 import consul_programs
+import engine_rounds
 import foreign
 
 KUBERNETES = "1.34.3"
@@ -77,6 +78,10 @@ class Storage:
     def as_root(self, *command, at=0):
         return execute(self.run, *command, ETCDCTL_ENDPOINTS=self.members[at].client_url, ETCDCTL_CACERT="pki/ca.crt",
                        ETCDCTL_CERT="pki/root.crt", ETCDCTL_KEY="pki/root.key", ETCDCTL_COMMAND_TIMEOUT="120s")
+
+    def root_flags(self):
+        return ["--endpoints", ",".join(member.client_url for member in self.members), "--cacert=pki/ca.crt", "--cert=pki/root.crt",
+                "--key=pki/root.key"]
 
     def pairs(self, prefix="", at=0):
         return json.loads(self.as_root("etcdctl", "get", prefix, "--prefix", "-w", "json", at=at)).get("kvs", [])
@@ -230,24 +235,28 @@ def move(check, kube, main):
 
 
 def endure(run, kube, ledger, storages):
-    """Two victims in three lead. Each dies while controllers replace pods."""
-    for minute in range(run.arguments.minutes):
-        end = time.monotonic() + 60
-        ledger.slowest = 0
-        victims = [storage.leader() if minute % 3 < 2 else run.random.choice(storage.members) for storage in storages]
+    """Each leader dies while controllers replace pods. The first cluster also has the concurrent writers."""
+    seconds = run.arguments.minutes * 60 / len(cluster.ENGINES)
+    for engine in engine_rounds.rounds(run, storages[0].root_flags()):
+        end = time.monotonic() + seconds
+        ledger.slowest, before = 0, len(ledger.acknowledged)
+        engine_rounds.switch(run, storages[1].root_flags(), engine)
+        ledger.write_for(seconds / 6)
+        victims = [storage.leader() for storage in storages]
         for name in kube.objects(CORE + "pods?limit=20"):
             kube.attempt("DELETE", CORE + "pods/" + name)
         for storage, victim in zip(storages, victims):
             if storage.made.living() != storage.members:
                 raise cluster.Failure("a member has ended by itself")
             threading.Timer(run.random.random() / 50, victim.kill).start()
-        ledger.write_for(20)
+        ledger.write_for(seconds / 3)
+        cluster.wait_until(f"a write under {engine} without its leader", ledger.write, 120, 0.3)
         for storage in storages:
             storage.start()
         ledger.write_for(end - time.monotonic())
         memory = max(cluster.resident_bytes(member.process.pid) for member in storages[0].members)
-        cluster.say(f"  minute {minute + 1}: {victims[0].name} killed; {len(ledger.acknowledged)} writes so far, "
-                    f"{ledger.failed} failed; slowest {ledger.slowest:.2f} s; largest member {memory >> 20} MiB")
+        cluster.say(f"  {engine}: {victims[0].name} killed; {len(ledger.acknowledged) - before} writes, "
+                    f"{ledger.failed} failed so far; slowest {ledger.slowest:.2f} s; largest member {memory >> 20} MiB")
 
 
 def freeze(ledger, main):
@@ -312,5 +321,5 @@ if __name__ == "__main__":
                         help=f"has kube-apiserver and kube-controller-manager (default: {KUBERNETES} from PATH or conda-forge)")
     parser.add_argument("--etcd", metavar="FILE", type=os.path.abspath, help="3.6 or later (default: built from its Go module)")
     parser.add_argument("--pods", type=int, default=1000)
-    parser.add_argument("--minutes", type=int, default=3)
+    parser.add_argument("--minutes", type=int, default=3, help="for all engines together")
     cluster.main(test, parser.parse_args(sys.argv[1:]))

@@ -10,8 +10,8 @@ an agent, and slow clients of all four protocols. During faults and after repair
  - no acknowledged write is lost, nor missing from the archive up to the time that the status calls covered;
  - memory, disk use and descriptors stay bounded.
 
-Every run fills the quota through a protocol other than etcd's, lets the peer certificates expire, and exceeds a limit, even if
-that takes longer than --seconds. A seed fixes the steps, but their timing can change which member restarts.
+Every run fills the quota through a protocol other than etcd's, lets the peer certificates expire, exceeds a limit, and kills the
+leader under each engine, even if that takes longer than --seconds. A seed fixes the steps, but their timing can change which member restarts.
 """
 import base64
 import contextlib
@@ -24,6 +24,7 @@ import time
 
 import archives
 import cluster
+import engine_rounds
 import etcd_api as api
 from consul_clients import Loop
 from soak_claims import REPORT_DELAY_S, Claims, notice, persist, warnings
@@ -50,6 +51,8 @@ def write_slowly(soak, client, members, pause_s):
 
 class Soak(Claims):
     """The steps. Each begins with a healthy cluster, and repairs what it breaks."""
+
+    engines = itertools.cycle(engine_rounds.ORDER)
 
     def noticed(self, what, find, seconds=3 * REPORT_DELAY_S):
         """Waits for a warning, acts on the status with or without it, and returns the warning."""
@@ -259,6 +262,25 @@ class Soak(Claims):
             self.etcd.call(leader, "MoveLeader", api.MoveLeaderRequest(targetID=wanted), ROOT.split(":"))
         persist("a leadership transfer", transfer)
 
+    def next_engine(self):
+        engine = next(self.engines)
+        self.note(f"switch to {engine}, write through every protocol at every member, and kill the leader")
+        self.site.must("member", "engine", engine)
+        crowd = [write_slowly(self, protocol, [member], 0.05) for protocol in self.protocols for member in self.site.members]
+        time.sleep(1)
+
+        def leading():
+            states = {one: self.etcd.call(one, "Status", api.StatusRequest()) for one in self.site.members}
+            return next((one for one, state in states.items() if state.leader == state.header.member_id), None)
+        leader = cluster.wait_until("a leader", lambda: persist("asking for the leader", leading))
+        leader.kill()
+        for protocol, member in itertools.product(self.protocols, set(self.site.members) - {leader}):
+            persist(f"a write under {engine} without its leader", lambda p=protocol, m=member: self.ledger.write(p, m))
+        leader.start()
+        time.sleep(1)
+        for writer in crowd:
+            writer.stop()
+
     def add_absent_member(self):
         self.note("add a member that never starts")
         self.site.must("member", "add", "absent", f"--peer-urls=https://127.0.0.1:{self.site.unused_port}", repeated="already")
@@ -292,16 +314,20 @@ class Soak(Claims):
 REQUIRED = ["fill_other", "expire_peers", "space_limit"]
 STEPS = [*REQUIRED, "fill_etcd", "fill_history", "rate_limit", "missed_limit", "expire_some", "near_expiry", "damage_certificate",
          "down", "freeze", "no_quorum", "cut", "wrong_clock", "empty_disk", "move_leader", "add_absent_member", "restart_agent",
-         "dead_archiver", "restore_archive"]
+         "dead_archiver", "restore_archive", "next_engine"]
 
 
 def plan(run, end):
-    """The required steps, then shuffled rounds of all steps until the time is over. The archive is checked last."""
+    """The required steps, and one step under each engine. Then shuffled rounds of all steps until the time is over. The archive is
+    checked last."""
     if run.arguments.steps:
         yield from run.arguments.steps
         return
-    yield from run.random.sample(REQUIRED, len(REQUIRED))
-    deck = run.random.sample(STEPS[len(REQUIRED):], len(STEPS) - len(REQUIRED))
+    others = STEPS[len(REQUIRED):-1]
+    deck = run.random.sample(others, len(others))
+    first = [*REQUIRED, *(deck.pop() for _ in engine_rounds.ORDER[len(REQUIRED):])]
+    for step in run.random.sample(first, len(first)):
+        yield from ("next_engine", step)
     while time.monotonic() < end:
         yield deck.pop()
         deck = deck or run.random.sample(STEPS, len(STEPS))
@@ -329,7 +355,7 @@ def test(run):
             soak.wait_healthy()
             soak.resources_are_bounded()
             soak.nothing_is_lost([soak.draw_member()])
-            soak.act(restart=sum(member.recent_restarts() for member in site.members) < 3)
+            soak.act(restart=name != "next_engine" and sum(member.recent_restarts() for member in site.members) < 3)
             soak.wait_healthy()
         for writer in writers:
             writer.stop()

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Programs that were written for ZooKeeper, on three members that are killed under their load: Curator's recipes,
-Kafka 3.9 with three brokers, and ClickHouse with a replicated table. With --real the same runs on ZooKeeper."""
+Kafka 3.9 with three brokers, and ClickHouse with a replicated table. Curator goes through all engines.
+With --real the same runs on ZooKeeper."""
 import itertools
 import json
 import logging
@@ -12,6 +13,7 @@ import urllib.request
 from kazoo.client import KazooClient
 
 import cluster
+import engine_rounds
 import foreign
 from zookeeper_real import Ensemble
 
@@ -43,10 +45,14 @@ class Driver:
 def curator(run, ensemble):
     driver = Driver(run, [*foreign.java("curator"), "Recipes", ensemble.addresses])
     driver.ask("all recipes run")
+    flags = ["--endpoints", ",".join(server.endpoint for server in ensemble.servers)]
+    for engine in ["ZooKeeper"] * 3 if run.arguments.real else engine_rounds.rounds(run, flags):
+        driver.ask(f"under {engine}")
+        with ensemble.without():
+            driver.ask("without the leader")
     for server in ensemble.servers:
-        for victim in (None, server):
-            with ensemble.without(victim):
-                driver.ask(f"without {victim.address if victim else 'the leader'}")
+        with ensemble.without(server):
+            driver.ask(f"without {server.address}")
     ensemble.kill()
     ensemble.start()
     driver.ask("after all were killed at once")

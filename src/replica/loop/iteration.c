@@ -37,7 +37,7 @@ static void on_heartbeat(struct replica *r, uint64_t now)
         replica_publish(r); /* it was refused, for example while a snapshot was loaded */
     version_tick(r);
     change_tick(r, now);
-    if (handover_by_rank(r, now, &node))
+    if (handover_by_placement(r, now, &node))
         transfer(r, node);
 }
 

@@ -177,7 +177,7 @@ static void note_moves(struct replica *r, uint64_t now)
         h->chosen = r->leader == r->self && (h->chosen || now < h->chosen_until);
 }
 
-static bool lead_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
+static bool lead_by_placement(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     struct handover *h = r->handover;
     member_set unfit = is_witness(r, r->self) ? health_nearly_outdone(r) : health_suspects(r);
@@ -208,12 +208,12 @@ void handover_on_reconfigured(struct replica *r)
     r->handover->ignored = 0;
 }
 
-bool handover_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node)
+bool handover_by_placement(struct replica *r, uint64_t now, uint16_t *ret_node)
 {
     struct handover *h = r->handover;
     note_moves(r, now);
     if (r->role == ROLE_LEADER)
-        return lead_by_rank(r, now, ret_node);
+        return lead_by_placement(r, now, ret_node);
     h->gain_ns = 0;
     memset(h->since_ns, 0, sizeof h->since_ns); /* peers are observed afresh in each leadership */
     int index = members_index(r, r->leader);

@@ -76,7 +76,7 @@ void handover_stop(struct replica *r);
 /* The best member to replace this leader. NODE_NONE leaves the choice to the engine. */
 uint16_t handover_successor(const struct replica *r);
 /* A transfer to a member of higher rank, or to a much nearer one. Once per heartbeat. */
-bool handover_by_rank(struct replica *r, uint64_t now, uint16_t *ret_node) MUST_CHECK;
+bool handover_by_placement(struct replica *r, uint64_t now, uint16_t *ret_node) MUST_CHECK;
 /* A transfer that a client has requested. Also completes that request. */
 bool handover_by_request(struct replica *r, uint64_t now, uint16_t *ret_node) MUST_CHECK;
 /* A transfer because this member is sick. After each round of health_tick. */
