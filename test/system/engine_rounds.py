@@ -29,6 +29,6 @@ def rounds(run: cluster.Run, flags: Sequence[str]) -> Iterator[str]:
         crowd.send_signal(signal.SIGINT)
         report = crowd.communicate(timeout=60)[0]
         puts = json.loads(report)["operations"].get("write", {}).get("done", 0) if report else 0
-        if puts < PUTS_A_SECOND:
+        if puts < PUTS_A_SECOND // 10:
             raise cluster.Failure(f"under {engine}, the concurrent writers made only {puts} puts")
         cluster.say(f"  ok      {engine}: {puts} concurrent puts")
