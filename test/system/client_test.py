@@ -202,7 +202,7 @@ def mirror(run, check):
 def engines(run, check):
     """Far apart, a put is slower by what the distances say; nearby it is not."""
     told = subprocess.run([run.binary, "bench", "engines", "--engines", "multipaxos", "--json",
-                           "--duration", "200ms", "--port", ports_in_a_row(run, 9)],
+                           "--duration", "200ms", "--port", ports_in_a_row(run, 15)],
                           stdout=subprocess.PIPE, check=False, timeout=180)
     check.equal("it ends well", told.returncode, 0)
     found = json.loads(told.stdout)

@@ -211,6 +211,7 @@ struct equal_row {
     const struct engine_ops *engine;
     bool direct_acks;
     double single_ms; /* this and the following are measured */
+    double single_of_five_ms;
     double per_second;
     double overloaded_per_second;
 };

@@ -65,6 +65,7 @@ static const struct options_spec spec = {
         "Last come three sites that are 100 ms apart, the case for which Mencius and Fast Paxos\n"
         "were invented. Multi-Paxos also runs with direct acknowledgements.\n\n"
         "  ONE PUT       median put latency through a follower, with no other writers\n"
+        "  AMONG 5       the same, with five sites\n"
         "  PUTS/S        throughput over links of 20 Mbit/s, with 240 puts of 4,000 bytes in\n"
         "                flight at each site\n"
         "  OVERLOADED    the same, with twice as many in flight\n"

@@ -6,6 +6,7 @@
 #include "consensus/engine.h"
 
 #define SITES 3U
+#define MORE_SITES 5U /* among five, direct acknowledgements need a third message delay */
 #define ROUND_TRIP_MS 100
 #define LINK_MBITS 20
 #define LINK_BYTES (LINK_MBITS * 1000000U / 8) /* a second, in each direction */
@@ -19,8 +20,8 @@
 
 static void set_links(struct demo *demo, uint32_t bytes_a_second)
 {
-    for (size_t a = 0; a < SITES; a++) {
-        for (size_t b = 0; b < SITES; b++) {
+    for (size_t a = 0; a < demo->count; a++) {
+        for (size_t b = 0; b < demo->count; b++) {
             demo_link(demo, a, b)->round_trip_ms = ROUND_TRIP_MS;
             demo_link(demo, a, b)->bytes_a_second = bytes_a_second;
         }
@@ -57,26 +58,38 @@ static void measure(struct demo *demo, uint64_t duration_ns, struct equal_row *r
         return;
     set_links(demo, 0);
     uint64_t term = demo_leading_term(demo);
-    row->single_ms = demo_puts(demo, 1, 1, single).median_ms;
-    uint64_t puts = (uint64_t)links_limit(row) * NARROW_DURATIONS * duration_ns / SECOND;
-    set_links(demo, LINK_BYTES);
-    row->per_second = narrow_rate(demo, STREAMS, puts);
-    row->overloaded_per_second = narrow_rate(demo, (size_t)2 * STREAMS, puts);
+    double single_ms = demo_puts(demo, 1, 1, single).median_ms;
+    if (demo->count == SITES) {
+        uint64_t puts = (uint64_t)links_limit(row) * NARROW_DURATIONS * duration_ns / SECOND;
+        row->single_ms = single_ms;
+        set_links(demo, LINK_BYTES);
+        row->per_second = narrow_rate(demo, STREAMS, puts);
+        row->overloaded_per_second = narrow_rate(demo, (size_t)2 * STREAMS, puts);
+    } else {
+        row->single_of_five_ms = single_ms;
+    }
     if (demo->failure[0] == '\0')
         demo_check_term(demo, term, " at equal distances");
 }
 
-bool equal_sites_measure(struct demo *demo, unsigned port, uint64_t duration_ms,
-                         struct equal_row *row)
+static bool run_cluster(struct demo *demo, size_t sites, unsigned port, uint64_t duration_ms,
+                        struct equal_row *row)
 {
     /* The delays begin at once, which an adaptive timeout would take for a failure. */
-    *demo = (struct demo){.count = SITES,
+    *demo = (struct demo){.count = sites,
                           .engine = row->engine->name,
                           .flags = " --election-timeout=1000",
                           .quiet = true};
     if (demo_open(demo, port, "", true) && step_start(demo))
         measure(demo, max_u64(duration_ms, (uint64_t)10 * ROUND_TRIP_MS) * MILLISECOND, row);
     return demo_close(demo);
+}
+
+bool equal_sites_measure(struct demo *demo, unsigned port, uint64_t duration_ms,
+                         struct equal_row *row)
+{
+    return run_cluster(demo, SITES, port, duration_ms, row) &&
+           run_cluster(demo, MORE_SITES, port, duration_ms, row);
 }
 
 /* 0: the paper has no figure. */
@@ -89,13 +102,14 @@ static double paper_rate(const struct equal_row *row)
 
 void equal_sites_print(const struct equal_row *rows, size_t count)
 {
-    static const char *const titles[] = {"ENGINE",        ">ONE PUT", ">PUTS/S", ">OVERLOADED",
-                                         ">LINKS' LIMIT", ">PAPER",   NULL};
+    static const char *const titles[] = {"ENGINE",      ">ONE PUT",      ">AMONG 5", ">PUTS/S",
+                                         ">OVERLOADED", ">LINKS' LIMIT", ">PAPER",   NULL};
     struct table table;
     table_init(&table, titles);
     for (const struct equal_row *row = rows; row < rows + count; row++) {
         table_cell(&table, "%s%s", row->engine->name, row->direct_acks ? " direct" : "");
         time_cell(&table, row->single_ms * 1e6);
+        time_cell(&table, row->single_of_five_ms * 1e6);
         count_cell(&table, row->per_second);
         count_cell(&table, row->overloaded_per_second);
         count_cell(&table, links_limit(row));
@@ -119,6 +133,7 @@ void equal_sites_json(const struct equal_row *rows, size_t count, struct json *j
         json_text(json, "engine", row->engine->name);
         json_text(json, "acks", row->direct_acks ? "direct" : "leader");
         json_double(json, "put_us", row->single_ms * 1000);
+        json_double(json, "five_sites_put_us", row->single_of_five_ms * 1000);
         json_double(json, "puts_per_second", row->per_second);
         json_double(json, "overloaded_puts_per_second", row->overloaded_per_second);
         json_double(json, "limit_puts_per_second", links_limit(row));

@@ -62,6 +62,18 @@ static void publish_leaders(struct replica *r)
     }
 }
 
+uint64_t distance_longest_timeout(const struct replica *r)
+{
+    member_set voters = configuration_voters(&r->era.configuration);
+    uint64_t longest = 0;
+    for (member_set from = voters; from != 0; from &= from - 1) {
+        const struct probe *probe = probes_of(r, (uint32_t)__builtin_ctzll(from));
+        for (member_set to = voters; to != 0; to &= to - 1)
+            longest = max_u64(longest, probe->usual_ns[__builtin_ctzll(to)]);
+    }
+    return max_u64(r->election_ns, ROUND_TRIPS_A_TIMEOUT * longest);
+}
+
 /* A change of members clears the probes. The timers stay until there are new ones. */
 void distance_publish(struct replica *r, uint64_t now)
 {

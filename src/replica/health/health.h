@@ -68,6 +68,8 @@ uint64_t probes_wake(const struct replica *r);
 
 /* Publishes the timers and the preferred leaders. Call it after each round. */
 void distance_publish(struct replica *r, uint64_t now);
+/* The longest election timeout that any voter may have derived from its distances. */
+uint64_t distance_longest_timeout(const struct replica *r);
 /* Publishes r->voters_lease_ns. */
 void distance_publish_leases(struct replica *r);
 

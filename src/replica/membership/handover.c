@@ -277,7 +277,8 @@ bool handover_by_health(struct replica *r, uint64_t now, uint16_t *ret_node)
 member_set handover_begin_ignoring(struct replica *r, uint64_t now)
 {
     struct handover *h = r->handover;
-    uint64_t duration = IGNORED * r->election_ns + r->lease_ns;
+    /* A voter with longer timers begins later, and the others must still be ignoring by then. */
+    uint64_t duration = IGNORED * distance_longest_timeout(r) + r->lease_ns;
     member_set self = (member_set)1 << members_index(r, r->self);
     member_set accused = r->leader == NODE_NONE ? r->sick : 0;
     if (health_leader_overdue(r))

@@ -6,15 +6,17 @@
  * Invariant: no batch is held back for longer than a heartbeat interval after the last slice. */
 #include "replica/proposals/proposals.h"
 
-#define SLICES_A_BATCH 16U                                 /* so a slice normally has 32 KiB */
-#define SLICES_MAX (BATCHES_INFLIGHT_MAX * SLICES_A_BATCH) /* in flight: as many bytes as usual */
+#define SLICES_A_BATCH 16U /* so a slice normally has 32 KiB */
+#define SLICES_MAX (BATCHES_INFLIGHT_MAX * SLICES_A_BATCH)
 #define DISTANCE_MIN_NS (10 * MILLISECOND)
 #define POLL_NS (2 * MILLISECOND)
 
+/* A large value makes a large slice. In all, slices may weigh as much as the usual batches in
+ * flight. */
 bool pacing_is_slice(const struct proposals *p, uint64_t weight)
 {
-    return p->closes_at < p->batch_target && weight >= p->closes_at && weight < 2 * p->closes_at &&
-           p->extra_count < SLICES_MAX;
+    return weight >= p->closes_at && weight < p->batch_target && p->extra_count < SLICES_MAX &&
+           p->backlog_bytes < BATCHES_INFLIGHT_MAX * p->batch_target;
 }
 
 /* One busy link is not enough, because its peer may be frozen or catching up. */

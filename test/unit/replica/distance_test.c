@@ -2,11 +2,12 @@
  * leases.
  */
 #include "base/text.h"
+#include "replica/health/health.h"
 #include "replica/recovery/recovery.h"
 #include "replica/support_cluster.h"
+#include "sim/internal.h"
 #include "test.h"
 
-#define MS MILLISECOND
 #define MINUTE (60 * SECOND)
 
 /* Virginia is 86 ms from Amsterdam, and 172 ms from Tokyo. */
@@ -130,6 +131,24 @@ static void read_for(struct cluster *c, uint32_t member, uint64_t ns)
         (void)timed_ms(c, cluster_read, member);
 }
 
+/* They must ignore a sick leader at the same time. */
+static void voters_know_the_longer_timeout_of_a_member_that_started_behind_a_queue(void **state)
+{
+    struct cluster *c = begin(*state, VIRGINIA, 0);
+    struct sim *sim = container_of(cluster_replica(c, 0)->world, struct sim_member, world)->sim;
+    sim->options.safety_ns = TIME_NEVER; /* the limit applies to all messages */
+    sim->options.slow_links = 1 << TOKYO;
+    sim->options.bandwidth = 1000;
+    cluster_crash(c, AMSTERDAM, false);
+    cluster_restart(c, AMSTERDAM);
+    cluster_run(c, 15 * SECOND);
+    uint64_t longer = cluster_replica(c, AMSTERDAM)->election_ns;
+    assert_true(longer > 3 * cluster_replica(c, VIRGINIA)->election_ns / 2);
+    assert_true(distance_longest_timeout(cluster_replica(c, VIRGINIA)) >= longer * 9 / 10);
+    sim->options.slow_links = 0;
+    finish(c);
+}
+
 static void the_lease_follows_the_farthest_holder(void **state)
 {
     struct cluster *c = begin(*state, VIRGINIA, 1 << TOKYO);
@@ -211,6 +230,7 @@ int main(void)
         WITH_LEADERS(the_choice_of_an_operator_stays),
         WITH_LEADERS(the_nearer_member_follows_a_crashed_leader),
         WITH(within_one_data_centre_the_leader_stays, multipaxos),
+        WITH(voters_know_the_longer_timeout_of_a_member_that_started_behind_a_queue, multipaxos),
         WITH_LEADERS(the_lease_follows_the_farthest_holder),
         WITH(a_longer_lease_is_granted_only_once_it_is_on_disk, multipaxos),
         WITH(an_erased_member_waits_for_the_lease_that_the_voters_report, multipaxos),

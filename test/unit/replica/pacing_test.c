@@ -27,11 +27,13 @@ static void expect_ok(struct request *request, enum status status, const struct 
     assert_int_equal(status, STATUS_OK);
 }
 
-/* Dublin takes all writes at once. `narrow` has the machines whose links are limited. */
-static struct burst write_burst(uint32_t narrow)
+/* Dublin takes the same bytes at once, in `count` writes. `narrow` has the machines whose links are
+ * limited. */
+static struct burst write_burst(uint32_t narrow, uint32_t count)
 {
     static struct request requests[WRITES];
-    static uint8_t value[VALUE_BYTES];
+    static uint8_t value[WRITES * VALUE_BYTES];
+    size_t size = sizeof value / count;
     struct burst burst = {0};
     struct prng prng = prng_seed(1);
     cluster_use_engine(&engine_mencius);
@@ -43,13 +45,13 @@ static struct burst write_burst(uint32_t narrow)
     for (size_t i = 0; i < sizeof value; i++)
         value[i] = (uint8_t)prng_next(&prng);
     struct command put = {.kind = COMMAND_PUT,
-                          .put = {.key = bytes_text("x"), .value = bytes_of(value, sizeof value)}};
-    for (uint32_t i = 0; i < WRITES; i++) {
+                          .put = {.key = bytes_text("x"), .value = bytes_of(value, size)}};
+    for (uint32_t i = 0; i < count; i++) {
         request_init(&requests[i], expect_ok);
         requests[i].sender = (struct sender){1, 1};
         cluster_submit(c, DUBLIN, &requests[i], &put);
     }
-    for (; requests[WRITES - 1].kind != REQUEST_NONE; burst.took_ns += MILLISECOND) {
+    for (; requests[count - 1].kind != REQUEST_NONE; burst.took_ns += MILLISECOND) {
         cluster_run(c, MILLISECOND);
         uint64_t free_ns = max_u64(sim->links[DUBLIN][TOKYO].busy_until, sim->now);
         burst.longest_queue_ns = max_u64(burst.longest_queue_ns, free_ns - sim->now);
@@ -62,7 +64,7 @@ static struct burst write_burst(uint32_t narrow)
 static void a_burst_fills_narrow_links_without_a_long_queue(void **state)
 {
     (void)state;
-    struct burst burst = write_burst(1 << DUBLIN);
+    struct burst burst = write_burst(1 << DUBLIN, WRITES);
     assert_in_range(burst.longest_queue_ns, 1, 100 * MILLISECOND);
     assert_in_range(burst.took_ns, 800 * MILLISECOND, 1700 * MILLISECOND);
 }
@@ -70,13 +72,15 @@ static void a_burst_fills_narrow_links_without_a_long_queue(void **state)
 static void wide_links_take_a_burst_in_one_round_trip(void **state)
 {
     (void)state;
-    assert_in_range(write_burst(0).took_ns, 1, 300 * MILLISECOND);
+    assert_in_range(write_burst(0, WRITES).took_ns, 1, 300 * MILLISECOND);
+    assert_in_range(write_burst(0, WRITES / 8).took_ns, 1, 300 * MILLISECOND);
 }
 
 static void one_narrow_link_holds_nothing_back(void **state)
 {
     (void)state;
-    assert_in_range(write_burst(1 << TOKYO).longest_queue_ns, 700 * MILLISECOND, 2 * SECOND);
+    assert_in_range(write_burst(1 << TOKYO, WRITES).longest_queue_ns, 700 * MILLISECOND,
+                    2 * SECOND);
 }
 
 int main(void)
