@@ -573,6 +573,8 @@ static void draw_prefixes(struct sim_options *o)
     if (o->local_reads != 0 && draw_percent(&prng, 60))
         o->prefixed =
             o->local_reads & (draw_percent(&prng, 70) ? UINT32_MAX : (uint32_t)prng_next(&prng));
+    if (o->prefixed != 0 && draw_percent(&prng, 20))
+        o->prefix_choice = (uint32_t)draw_between(&prng, 1, 5);
 }
 
 static void draw_consul(struct sim_options *o)

@@ -92,8 +92,8 @@ struct replica {
 
     /* Embedded, and private to the named file (script/lint layers). */
     struct list gate;           /* gate.c */
-    struct reads reads;         /* reads.c */
-    struct proposals proposals; /* batches.c */
+    struct reads reads;         /* reads.c, prefixes.c */
+    struct proposals proposals; /* batches.c, forwarded.c, pacing.c */
 
     /* Opaque outside the part that defines each type, and allocated from `parts`. */
     struct arena parts;

@@ -11,7 +11,8 @@ an agent, and slow clients of all four protocols. During faults and after repair
  - memory, disk use and descriptors stay bounded.
 
 Every run fills the quota through a protocol other than etcd's, lets the peer certificates expire, exceeds a limit, and kills the
-leader under each engine, even if that takes longer than --seconds. A seed fixes the steps, but their timing can change which member restarts.
+leader under each engine, even if that takes longer than --seconds.
+A seed fixes the steps, but their timing can change which member restarts.
 """
 import base64
 import contextlib

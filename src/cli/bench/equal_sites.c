@@ -118,8 +118,8 @@ void equal_sites_print(const struct equal_row *rows, size_t count)
         else
             table_cell(&table, "-");
     }
-    printf("Three sites %d ms apart; puts a second over links of %d Mbit/s:\n\n", ROUND_TRIP_MS,
-           LINK_MBITS);
+    printf("Sites %d ms apart: single puts, then puts a second among three, at %d Mbit/s:\n\n",
+           ROUND_TRIP_MS, LINK_MBITS);
     table_print(&table, stdout);
     putchar('\n');
     table_release(&table);

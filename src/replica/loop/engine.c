@@ -2,6 +2,8 @@
  * never sees its members or quorums change. */
 #include "replica/loop/loop.h"
 
+#include "replica/reads/reads.h"
+
 /* A member outside the configuration still learns. It gets an index after all others, in no quorum,
  * of which only it knows. A member that recovers alone is every quorum by itself. */
 static void adopt(struct replica *r)
@@ -55,7 +57,7 @@ void host_create_engine(struct replica *r)
                                    .lease_drift = LEASE_DRIFT,
                                    .lease_reads = c->lease_reads,
                                    .local_reads = c->local_reads,
-                                   .lease_scope = r->reads.scope,
+                                   .lease_scope = reads_scope(r),
                                    .seed = replica_random(r)};
     r->ops = engine_of(r, &r->era);
     config.direct_acks = r->era.direct_acks && r->ops->direct_acks;

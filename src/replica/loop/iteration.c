@@ -68,7 +68,7 @@ static void send_reads(struct replica *r)
      */
     if (!r->ready && version_awaits_compression(r))
         return;
-    for (uint32_t kind = 0; kind < r->reads.kinds; kind++) {
+    for (uint32_t kind = 0; kind < READS_KINDS; kind++) {
         struct input input = {INPUT_READ, .covered = kind == READS_COVERED,
                               .token = reads_next_round(r, kind)};
         if (input.token != 0)

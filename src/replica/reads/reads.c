@@ -31,6 +31,11 @@ void reads_release(struct replica *r)
     blob_drop(r->reads.scope);
 }
 
+struct blob *reads_scope(const struct replica *r)
+{
+    return r->reads.scope;
+}
+
 static uint32_t rounds_count(const struct replica *r)
 {
     return r->reads.kinds * READ_ROUNDS_MAX;

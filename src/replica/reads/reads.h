@@ -7,6 +7,8 @@
 
 void reads_init(struct replica *r);
 void reads_release(struct replica *r);
+/* The scope of this member's follower lease, borrowed; NULL: it has no prefixes. */
+struct blob *reads_scope(const struct replica *r);
 /* Begins a round if one is due, and returns its token for INPUT_READ. 0: none is due. */
 uint64_t reads_next_round(struct replica *r, enum reads_kind kind);
 void reads_on_ok(struct replica *r, uint64_t token, uint64_t slot, uint64_t until);

@@ -1,5 +1,5 @@
-/* The state of reads.c, which alone may change it. struct replica embeds it, because every read
- * uses it. */
+/* The state of reads.c and prefixes.c, which alone may touch it. struct replica embeds it, because
+ * every read uses it. */
 #ifndef SYNOD_REPLICA_READS_STATE_H
 #define SYNOD_REPLICA_READS_STATE_H
 
