@@ -9,7 +9,7 @@
 #define MORE_SITES 5U /* among five, direct acknowledgements need a third message delay */
 #define ROUND_TRIP_MS 100
 #define LINK_MBITS 20
-#define LINK_BYTES (LINK_MBITS * 1000000U / 8) /* a second, in each direction */
+#define LINK_BYTES (LINK_MBITS * 125000U) /* a second, in each direction */
 #define VALUE_BYTES 4000U
 #define CONNECTIONS 20U /* at each site, */
 #define STREAMS 12U     /* and puts in flight on each */
