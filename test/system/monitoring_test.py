@@ -96,7 +96,7 @@ def names_of(member):
 
 def check_page(check, ours, etcds):
     explained, left_out = text_of("doc/operations/metrics.md").split("## What etcd has and Synod does not")
-    names = set(re.findall(r"`(\w+)`", "".join(re.findall(r"(?m)^\|([^|]+)(?:\| [^|]+ ){3}\|$", explained))))
+    names = set(re.findall(r"`(\w+)`", "".join(re.findall(r"(?m)^\|([^|]+)(?:\| [^|]+ ){2}\|$", explained))))
     patterns = re.findall(r"`([\w*]+)`", left_out)
     check.equal(f"all {len(ours)} metrics are explained", ours - names, set())
     check.equal("all that are explained exist", names - ours, set())
