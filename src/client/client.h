@@ -82,6 +82,7 @@ struct synod {
     struct list ready;    /* the user's that have a reply */
     struct list notified; /* for synod_notified */
     struct list leases;   /* the tasks that keep one alive */
+    uint64_t retries;     /* of any task; after one, another server may answer */
     uint64_t polled_ms;
     uint64_t renewed_ms; /* when one of those was last granted or renewed; 0: never */
 

@@ -175,6 +175,7 @@ static void internal_ended(struct synod_task *task)
 void task_retry(struct synod_task *task)
 {
     task_cancel(task);
+    task->client->retries++;
     task->state = REQUEST_UNSENT;
     if (task->method->resume != NULL)
         task->method->resume(task);

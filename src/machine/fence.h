@@ -65,6 +65,15 @@ bool fence_has_mark(int64_t lease, struct bytes prefix);
  */
 int64_t fence_foreign_lease(const struct command *command, struct bytes scope, struct arena *arena);
 
+/* Can a key with this prefix be in the range? */
+static inline bool fence_overlaps(const struct key_range *range, struct bytes prefix)
+{
+    if (bytes_begin(range->key, prefix))
+        return true;
+    return range->end.size > 0 && bytes_compare(range->key, prefix) < 0 &&
+           (key_range_endless(range) || bytes_compare(range->end, prefix) > 0);
+}
+
 static inline enum refusal fence_read(const struct machine *machine, const struct key_range *range)
 {
     return fence_touch(machine, &(struct touch){TOUCH_RANGE, .range = *range});

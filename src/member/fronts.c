@@ -198,6 +198,7 @@ bool fronts_open(struct local_member *m)
         .pages_urls_count = (uint32_t)pages_urls,
         .listen_protocols = m->listener_protocols,
         .shared_protocol = m->redis,
+        .consul_protocol = consul_front_http(m->consul),
         .tls = m->client_tls.accept,
         .members_tls = m->peer_tls.accept,
         .request_bytes_max = m->request_bytes,

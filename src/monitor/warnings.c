@@ -719,12 +719,10 @@ static void find_imports(const struct view *view, struct cluster_health *health)
         [IMPORT_ETCD_UNFINISHED] =
             {"etcd", "keys may be missing or outdated, and the imported leases do not expire",
              "`synod import` again", "revoke the imported leases (`synod lease list`), and "},
-        [IMPORT_ZOOKEEPER_UNFINISHED] =
-            {"ZooKeeper", "znodes may be missing or outdated",
-             "`synod import zookeeper` again for the same path, with --replace", ""},
-        [IMPORT_CONSUL_UNFINISHED] =
-            {"Consul", "keys may be missing or outdated",
-             "`synod import consul` again for the same prefix, with --replace", ""},
+        [IMPORT_ZOOKEEPER_UNFINISHED] = {"ZooKeeper", "znodes may be missing or outdated",
+                                         "`synod import zookeeper` again for the same path", ""},
+        [IMPORT_CONSUL_UNFINISHED] = {"Consul", "keys may be missing or outdated",
+                                      "`synod import consul` again for the same prefix", ""},
     };
     if (view->awaits_import && health->leader >= 0)
         health_warn(health, "import pending", MEMBER_BIT(view->self),

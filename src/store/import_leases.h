@@ -10,8 +10,16 @@ enum import_record {
     IMPORT_ETCD_UNFINISHED,
     IMPORT_ZOOKEEPER_UNFINISHED,
     IMPORT_CONSUL_UNFINISHED,
-    IMPORT_ETCD_FINISHED,
+    IMPORT_FINISHED,
     IMPORT_RECORDS,
+};
+
+/* The slots of IMPORT_FINISHED. */
+enum {
+    FINISHED_ETCD,
+    FINISHED_ZOOKEEPER,
+    FINISHED_CONSUL_FIRST,
+    FINISHED_CONSUL_LAST
 };
 
 /* Each record has several IDs, for imports of different paths or prefixes. */

@@ -339,6 +339,11 @@ class Proxy:
         self.listeners.append(made)
         self.watch(made.sock, selectors.EVENT_READ, made)
 
+    def do_redirect(self, target, to):
+        for listener in self.listeners:
+            if listener.target == target:
+                listener.to = tuple(to)
+
     def do_party(self, pid, name):
         self.pids[pid] = name
 
@@ -507,6 +512,10 @@ class FaultProxy:
         """Takes connections for `target`, a party that really listens on `port`. Without a dialer's
         name whoever dials is found out by its process: see `party`."""
         self.call("listen", target=target, to=["127.0.0.1", port], port=proxy_port, dialer=dialer)
+
+    def redirect(self, target, port):
+        """New connections for `target` go to this port, as after a name has moved."""
+        self.call("redirect", target=target, to=["127.0.0.1", port])
 
     def party(self, name, pid):
         self.call("party", name=name, pid=pid)

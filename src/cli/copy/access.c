@@ -173,7 +173,7 @@ static void compare_user(struct copier *c, enum copy_kind kind, char *name)
     struct check_name user = check_name(bytes_text(name));
     struct text text = text_of(what, sizeof what);
     if (find_excess(&before, &after, &text))
-        check_finding(c->import, kind == COPY_SPLIT ? FINDING_WARNING : FINDING_RISK, "access_lost",
+        check_finding(c->import, kind == COPY_SPLIT ? FINDING_HAZARD : FINDING_RISK, "access_lost",
                       "the user %s would lose %s: grant it at the target, with `synod role "
                       "grant-permission` and `synod user grant-role`",
                       user.text, what);
@@ -236,7 +236,7 @@ static void compare_users(struct copier *c, enum copy_kind kind,
                           "it with `synod user delete`",
                           check_name(bytes_text(after->users[i])).text);
     }
-    if (c->import->check.only)
+    if (c->import->check.only || kind == COPY_SPLIT)
         check_finding(c->import, FINDING_WARNING, "access_unknown",
                       "passwords and client certificates cannot be compared: log in to the target "
                       "with each client's credentials before the switch");
@@ -252,7 +252,11 @@ void preflight_access(struct copier *c, enum copy_kind kind)
                       "keys: create the users and roles at the target, and run `synod auth enable` "
                       "there");
     if (!source && target)
-        check_finding(c->import, kind == COPY_LIVE ? FINDING_RISK : FINDING_WARNING, "access_lost",
+        check_finding(c->import,
+                      kind == COPY_LIVE    ? FINDING_RISK
+                      : kind == COPY_SPLIT ? FINDING_HAZARD
+                                           : FINDING_WARNING,
+                      "access_lost",
                       "authentication is enabled only at the target, which will refuse clients "
                       "that do not log in: give each client a user there before the switch, or "
                       "run `synod auth disable` there");

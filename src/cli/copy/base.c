@@ -18,10 +18,9 @@ struct base {
 static bool read_keys(struct copier *c, struct base *base)
 {
     struct import *import = c->import;
-    struct pages pages = pages_of(c->source, &c->range, 0, &import->code);
-    pages.of_source = true;
+    struct pages pages = copier_pages(c, c->source, 0);
     bool written = false;
-    for (const Mvccpb__KeyValue *kv; (kv = pages_next(&pages)) != NULL; import->read++) {
+    for (const Mvccpb__KeyValue *kv; (kv = copier_next(c, &pages)) != NULL; import->read++) {
         if (kv->mod_revision < pages.request.revision)
             changes_keep(&base->older, &base->arena, kv);
         else
@@ -62,6 +61,7 @@ static void read_last_events(struct copier *c, struct base *base)
     const struct synod_reply *reply = await_events(c, task, base->revision);
     if (copier_good(c))
         c->import->code = session_report(c->source, reply);
+    copier_identify(c);
     for (size_t i = 0; reply->status == SYNOD_OK && i < reply->count; i++) {
         Mvccpb__KeyValue kv = kv_of(&reply->pairs[i]);
         if (kv.mod_revision != base->revision)

@@ -22,7 +22,8 @@ void check_finding(struct import *import, enum finding_level level, const char *
 {
     char text[1024];
     va_list arguments;
-    bool refuses = level == FINDING_PROBLEM || (level == FINDING_RISK && !import->check.force);
+    bool refuses = level == FINDING_PROBLEM || (level == FINDING_RISK && !import->check.force) ||
+                   (level == FINDING_HAZARD && import->check.only);
     const char *title = refuses ? "problem" : "warning";
     if (import->code != EXIT_CODE_OK)
         return;
@@ -52,8 +53,7 @@ bool check_conclude(struct import *import)
     const struct import_check *check = &import->check;
     if (!check->only && check->problems > 0)
         import_fail(import, EXIT_CODE_FAILED, "nothing was written by this run%s",
-                    check->risks == check->problems &&
-                            options_flag(import->options, "check") != NULL
+                    check->risks == check->problems && options_flag(import->options, "live") != NULL
                         ? ". To accept this change of access, add --force"
                         : "");
     return import->code == EXIT_CODE_OK && !check->only;
@@ -109,16 +109,34 @@ void check_compared(struct import *import)
     print_counts(import, "comparing");
 }
 
+/* The error itself is already on standard error. */
+static void print_failure(struct import *import)
+{
+    enum exit_code code = import->code;
+    const char *message = import->session->rpc.status.message;
+    import->code = EXIT_CODE_OK;
+    check_finding(import, FINDING_PROBLEM, "error", "%s",
+                  import->failure[0] != '\0' ? import->failure
+                  : message[0] != '\0'       ? message
+                                             : "the check could not run: see standard error");
+    print_counts(import, "failed");
+    import->code = code;
+}
+
 void check_report(struct import *import)
 {
     const struct import_check *check = &import->check;
+    if (import->code != EXIT_CODE_OK && import->session->json)
+        print_failure(import);
     if (import->code != EXIT_CODE_OK)
         return;
     bool good = check->problems == 0 && check->differences == 0;
     print_counts(import, good ? "passed" : "failed");
-    if (good && !import->session->json)
+    if (good && !import->session->json && options_flag(import->options, "live") != NULL)
         puts(check->compares
                  ? "This cluster has exactly the data that the source lets this login read."
                  : "This cluster has none of the data yet. The import can begin.");
+    else if (good && !import->session->json)
+        puts("The split can begin.");
     import->code = good ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }

@@ -25,11 +25,15 @@ void copier_init(struct copier *c, struct import *import, struct session *source
     copying_any_size(source);
     copying_any_size(import->session);
     buffer_init(&c->changes, cli_mem(), SIZE_MAX / 2);
+    for (size_t i = 0; i < COUNT_OF(c->identity.witnesses); i++)
+        buffer_init(&c->identity.witnesses[i].key, cli_mem(), SIZE_MAX / 2);
 }
 
 void copier_release(struct copier *c)
 {
     buffer_release(&c->changes);
+    for (size_t i = 0; i < COUNT_OF(c->identity.witnesses); i++)
+        buffer_release(&c->identity.witnesses[i].key);
 }
 
 /* --- Calls ----------------------------------------------------------------------------------- */
@@ -46,8 +50,10 @@ void copier_note(struct copier *c, const struct session *side, const struct rpc_
 {
     if (code == EXIT_CODE_OK)
         return;
-    c->import->code = code;
-    if (c->moving) {
+    import_note(c->import, side, code);
+    if (c->identity.hurries && side == c->source && code == EXIT_CODE_UNREACHABLE) {
+        c->identity.unreachable = true;
+    } else if (c->moving) {
         c->failed_at = side;
         c->failure = side->rpc.status;
     } else if (side == c->import->session) {
@@ -60,7 +66,7 @@ void copier_note(struct copier *c, const struct session *side, const struct rpc_
 /* A mover repeats its whole round instead. */
 static bool waits_for(const struct copier *c, const struct session *side)
 {
-    return side == c->source && !c->moving;
+    return side == c->source && !c->moving && !c->identity.hurries;
 }
 
 const void *copier_ask(struct copier *c, struct session *side, const struct rpc_method *method,
@@ -70,6 +76,8 @@ const void *copier_ask(struct copier *c, struct session *side, const struct rpc_
         copier_note(c, side, method,
                     waits_for(c, side) ? source_try(side, method, request)
                                        : session_try(side, method, request));
+    if (side == c->source)
+        copier_identify(c);
     return c->import->code == EXIT_CODE_OK ? session_response(side) : NULL;
 }
 
@@ -103,7 +111,15 @@ const Mvccpb__KeyValue *copier_next(struct copier *c, struct pages *pages)
         return NULL;
     const Mvccpb__KeyValue *kv = pages_next(pages);
     copier_note(c, pages->session, pages->method, c->import->code);
-    return kv;
+    if (pages->session != c->source)
+        return kv;
+    copier_identify(c);
+    if (kv != NULL && copier_good(c) && !pages->request.keys_only)
+        copier_witness(c, kv,
+                       pages->page->header != NULL && pages->request.revision == 0
+                           ? pages->page->header->revision
+                           : pages->request.revision);
+    return copier_good(c) ? kv : NULL;
 }
 
 /* --- Writing --------------------------------------------------------------------------------- */

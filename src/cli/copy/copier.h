@@ -1,5 +1,6 @@
 /* Copies a range of keys from a source cluster with their revisions, by COPY commands
- * (service/kv/command.h). `synod import` and the live move of a prefix (cli/shard) share it.
+ * (service/kv/command.h). `synod import` and the live move of a prefix (cli/shard) share it. The
+ * mirror uses it only to read.
  *
  * Invariant, from the end of the first copy: the target at its revision equals the source at that
  * same revision. So nothing else may make revisions at the target. */
@@ -16,12 +17,36 @@
 
 extern const struct rpc_method rpc_copy;
 
+/* A key as the source had it at `revision`; 0: there is none yet. */
+struct witness {
+    struct buffer key;
+    int64_t revision;
+    int64_t mod_revision;
+    int64_t create_revision;
+    uint64_t fingerprint; /* 0: it was deleted */
+};
+
+/* What is known about the source (identity.c). */
+struct identity {
+    bool probes;      /* it must not be the target, and a lease may be granted there to find out */
+    bool suspects;    /* also if their cluster IDs differ */
+    int64_t revision; /* that it has reached */
+    uint64_t cluster_id;
+    uint64_t epoch;      /* of the connection on which that was read */
+    uint64_t generation; /* when it was last identified; 0: it must be identified again */
+    struct witness witnesses[2];
+    bool busy;
+    bool hurries;     /* do not wait for the source, */
+    bool unreachable; /* but set this, and fail without a message */
+};
+
 struct copier {
     struct import *import; /* session: the target; code: the first failure */
     struct session *source;
     struct range range;
     const struct rpc_method *source_range; /* how to read keys at each side */
     const struct rpc_method *target_range;
+    struct identity identity;
 
     /* The target is receiving a move. Failed calls are then recorded instead of printed, because
      * the mover may try again. */
@@ -77,6 +102,17 @@ int changes_order(const Mvccpb__KeyValue *source, const Mvccpb__KeyValue *target
 const char *changes_difference(const Mvccpb__KeyValue *source, const Mvccpb__KeyValue *target);
 /* What it counts toward BATCH_BYTES. */
 size_t change_size(const Mvccpb__KeyValue *kv);
+
+/* --- identity.c ------------------------------------------------------------------------------- */
+
+/* Applies guard_source at the first call, and after each reconnect. The source's last response
+ * stays valid. copier_ask, copier_next and copier_watch call it. */
+void copier_identify(struct copier *c);
+/* Remembers a key, or a deletion, that the source had at this revision. */
+void copier_witness(struct copier *c, const Mvccpb__KeyValue *kv, int64_t revision);
+/* watcher_run for the source, which has answered before: waits for as long as it is away. */
+enum exit_code copier_watch(struct copier *c, struct synod_watch_options *options,
+                            watcher_events_fn on_events, void *owner);
 
 /* --- base.c ----------------------------------------------------------------------------------- */
 

@@ -27,7 +27,8 @@ static const void *ask(struct import *import, const struct rpc_method *method)
                     import->session->rpc.status.message);
     else
         session_explain(import->session, method, code);
-    import->code = code;
+    if (import->code == EXIT_CODE_OK)
+        import_note(import, import->session, code);
     return session_response(import->session);
 }
 
@@ -51,14 +52,13 @@ static void check_quota(struct import *import, uint64_t bytes)
         return;
     uint64_t quota = (uint64_t)status->dbsizequota;
     uint64_t total = (uint64_t)status->dbsize + bytes;
-    bool replaces = options_flag(import->options, "replace") != NULL &&
-                    options_bool(import->options, "replace");
     bool tree = !import->etcd && !import->consul;
     uint64_t usable = tree ? quota / 4 * 3 : quota;
     if (total <= usable / 10 * 9)
         return;
     check_finding(
-        import, (replaces ? bytes : total) > usable ? FINDING_PROBLEM : FINDING_WARNING, "quota",
+        import, (import->replaces ? bytes : total) > usable ? FINDING_PROBLEM : FINDING_WARNING,
+        "quota",
         "the data needs about %s, and %s of this cluster's quota of %s is free%s: start "
         "all members with --quota-backend-bytes %" PRIu64,
         format_size(bytes).text, format_size(free_space(status)).text, format_size(quota).text,

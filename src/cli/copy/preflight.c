@@ -78,7 +78,7 @@ static void check_history(struct copier *c, uint64_t space)
                       format_size((uint64_t)status->dbsizeinuse).text, format_size(space).text);
 }
 
-static void check_sizes(struct copier *c, int64_t revision)
+void preflight_sizes(struct copier *c, int64_t revision)
 {
     struct sizes sizes = {0};
     buffer_init(&sizes.key, cli_mem(), SIZE_MAX / 2);
@@ -92,7 +92,8 @@ static void check_sizes(struct copier *c, int64_t revision)
                       "the data needs %s before compression, and %s of this cluster's quota is "
                       "free, so it may not fit: raise --quota-backend-bytes on all members",
                       format_size(plain).text, format_size(space).text);
-    else if (plain <= space && c->moving && revision <= 1)
+    else if (plain <= space && c->moving && revision <= 1 &&
+             options_flag(c->import->options, "live") != NULL)
         check_history(c, space);
     check_fits(c->import, sizes.stored, sizes.request, buffer_bytes(&sizes.key));
     buffer_release(&sizes.key);
@@ -126,7 +127,7 @@ static bool check_v2_at(struct copier *c, const struct grpc_endpoint *endpoint)
 
 void preflight_data(struct copier *c, int64_t revision)
 {
-    check_sizes(c, revision);
+    preflight_sizes(c, revision);
     for (size_t i = 0; i < c->source->endpoints_count && copier_good(c); i++) {
         if (check_v2_at(c, &c->source->endpoints[i]))
             break;

@@ -20,6 +20,8 @@ void preflight_access(struct copier *c, enum copy_kind kind);
 /* Whether the keys that were written after the target's `revision` fit, and what stays behind. It
  * reads all keys. */
 void preflight_data(struct copier *c, int64_t revision);
+/* Only the first part of that. */
+void preflight_sizes(struct copier *c, int64_t revision);
 /* For --check: compares the current keys of both sides. */
 void preflight_compare(struct copier *c);
 

@@ -20,13 +20,27 @@ struct import_check {
     uint64_t differences;
 };
 
+/* What the target has recorded about earlier imports from this kind of source (record.h). */
+struct import_earlier {
+    bool finished;
+    bool unfinished;
+    bool resumes;  /* the unfinished one is of this path or prefix */
+    uint64_t mark; /* Consul: keys with a higher index were written after it had finished */
+};
+
 struct import {
     struct session *session;
+    struct session *source; /* if it speaks etcd's API */
     const struct options *options;
     enum exit_code code; /* of the first failure; nothing is written after it */
     bool etcd;           /* the source is etcd: `zxid` is a revision, sessions are leases */
     bool consul;         /* the source is Consul: `zxid` is its index */
+    char failure[512];   /* the message for `code`, if it is known */
+    bool refused;        /* by guard_source: another run would fail too */
     struct import_check check;
+    struct import_earlier earlier;
+    bool replaces;   /* existing data may be replaced */
+    uint64_t mark;   /* Consul: for the record of this import */
     bool recorded;   /* record_before_write has run */
     bool unrecorded; /* the target cannot keep a record */
     int64_t record;  /* the ID of its lease; 0: it has none */
@@ -54,6 +68,10 @@ struct import {
 /* Records and prints the first failure. */
 void import_fail(struct import *import, enum exit_code code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Records the outcome of that side's last call, without printing it. */
+void import_note(struct import *import, const struct session *side, enum exit_code code);
+/* Asks at the terminal, and fails the import without a yes. `otherwise` says what that means. */
+void import_confirm(struct import *import, const char *otherwise);
 /* Did the last call fail because of the member's --max-request-bytes? */
 bool import_too_large(const struct import *import);
 /* Like session_explain for the last call to the target, but true after earlier writes too. */
@@ -63,5 +81,9 @@ void import_explain(const struct import *import, const struct rpc_method *method
 void import_report(struct import *import, const char *state, const char *more);
 /* Repeats the report if the last one is a second old. */
 void import_progress(struct import *import);
+/* Until import_release, also repeats it during a slow call to the target, or to `source`. That may
+ * be NULL. */
+void import_tick(struct import *import, struct session *source);
+void import_release(struct import *import);
 
 #endif

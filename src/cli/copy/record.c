@@ -1,11 +1,16 @@
 /* The record of an import (record.h). The TTL of an unfinished import's lease is over 200 years,
  * and encodes a hash of its path or prefix. So finishing one subtree does not hide that another is
- * incomplete. */
+ * incomplete.
+ *
+ * A finished import leaves a lease of over 100 years. Consul's keys do not show whether the import
+ * wrote them, so there the TTL encodes a mark: an index above all imported keys, and below all
+ * later writes. One lease has the first mark, which holds for any prefix. Another has the last
+ * import's, with a hash of its prefix. */
 #include "cli/copy/record.h"
 
 #include "cli/copy/check.h"
 
-#define FINISHED_TTL (INT64_C(7) * 24 * 3600)
+#define MARK_HASHES 4096U
 #define SCOPE_HASHES (UINT64_C(1) << 30)
 #define TRIES 5
 
@@ -44,7 +49,7 @@ static bool settle(struct import *import, const struct rpc_method *method, enum 
                      status->message);
         return false;
     }
-    import->code = code;
+    import_note(import, import->session, code);
     /* The usual advice after an unknown outcome is about a client's lease. */
     if (code == EXIT_CODE_IN_DOUBT && method->how_to_check != NULL)
         session_print_error(import->session, status);
@@ -111,13 +116,9 @@ static void lease_revoke(struct import *import, int64_t id)
 
 /* --- The record ------------------------------------------------------------------------------ */
 
-/* A run holds every lease until its switch, and then ends those that the source lacks. While it
- * follows, clients can grant more. */
-static bool endangers_leases(struct import *import)
+bool record_finds_leases(struct import *import)
 {
     Etcdserverpb__LeaseLeasesRequest all = ETCDSERVERPB__LEASE_LEASES_REQUEST__INIT;
-    if (!options_bool(import->options, "once"))
-        return true;
     if (!settle(import, &rpc_lease_leases, repeat(import, &rpc_lease_leases, &all.base)))
         return false;
     const Etcdserverpb__LeaseLeasesResponse *list = session_response(import->session);
@@ -127,34 +128,47 @@ static bool endangers_leases(struct import *import)
     return found;
 }
 
-void record_check(struct import *import)
+static int64_t finished_lease(const struct import *import)
 {
-    bool asks = import->check.only || (import->etcd && !options_bool(import->options, "resume"));
-    bool found = false;
-    bool own = false; /* it is of this path or prefix */
-    for (uint32_t slot = 0; asks && !own && slot < IMPORT_SLOTS; slot++) {
+    return import_lease(IMPORT_FINISHED, import->etcd     ? FINISHED_ETCD
+                                         : import->consul ? FINISHED_CONSUL_FIRST
+                                                          : FINISHED_ZOOKEEPER);
+}
+
+static int64_t mark_ttl(const struct import *import, uint64_t mark)
+{
+    return LEASE_TTL_MAX - (int64_t)(mark / RECORD_MARK_STEP * MARK_HASHES +
+                                     hash_bytes(0, scope_of(import)) % MARK_HASHES);
+}
+
+static uint64_t mark_of(int64_t ttl)
+{
+    return (uint64_t)(LEASE_TTL_MAX - ttl) / MARK_HASHES * RECORD_MARK_STEP;
+}
+
+void record_load(struct import *import)
+{
+    struct import_earlier *earlier = &import->earlier;
+    for (uint32_t slot = 0; !earlier->resumes && slot < IMPORT_SLOTS; slot++) {
         int64_t ttl = granted_ttl(import, import_lease(unfinished(import), slot));
-        found |= ttl > 0;
-        own = ttl == scope_ttl(import);
+        earlier->unfinished |= ttl > 0;
+        earlier->resumes = ttl == scope_ttl(import);
     }
-    if (import->check.only && found)
-        check_finding(import, own ? FINDING_PROBLEM : FINDING_WARNING, "unfinished",
-                      "an import into this cluster is running, or was interrupted: let it finish, "
-                      "or run it again%s",
-                      import->etcd ? ". Until then, the imported leases do not expire"
-                                   : " with --replace");
-    else if (asks && !import->check.only && !found &&
-             granted_ttl(import, import_lease(IMPORT_ETCD_FINISHED, 0)) > 0 &&
-             endangers_leases(import))
-        check_finding(
-            import, FINDING_PROBLEM, "finished",
-            "an import into this cluster has already finished, and another would "
-            "change the TTLs of its leases. If no client uses this cluster yet, add --resume");
+    int64_t first = granted_ttl(import, finished_lease(import));
+    earlier->finished = first > 0;
+    earlier->mark = UINT64_MAX;
+    if (import->consul && earlier->finished) {
+        int64_t last = granted_ttl(import, import_lease(IMPORT_FINISHED, FINISHED_CONSUL_LAST));
+        earlier->mark = mark_of(last == mark_ttl(import, mark_of(last)) ? last : first);
+    }
+    import->replaces =
+        !import->etcd && (earlier->resumes || options_bool(import->options, "replace") ||
+                          options_bool(import->options, "overwrite"));
 }
 
 void record_check_none(struct import *import)
 {
-    for (int64_t id = IMPORT_LEASE_FIRST; lease_is_reserved(id); id++) {
+    for (int64_t id = IMPORT_LEASE_FIRST; id < import_lease(IMPORT_FINISHED, 0); id++) {
         if (granted_ttl(import, id) > 0)
             check_finding(
                 import, FINDING_PROBLEM, "unfinished",
@@ -162,6 +176,19 @@ void record_check_none(struct import *import)
                 "without leases: let that import finish, or run `synod lease revoke %" PRIx64
                 "` there",
                 (uint64_t)id);
+    }
+}
+
+void record_lift(struct import *import, struct record_leases *leases)
+{
+    for (uint32_t slot = 0; slot < IMPORT_SLOTS && leases->count < IMPORT_SLOTS; slot++) {
+        int64_t id = import_lease(IMPORT_FINISHED, slot);
+        int64_t ttl = granted_ttl(import, id);
+        if (ttl == 0)
+            continue;
+        leases->ids[leases->count] = id;
+        leases->ttls[leases->count++] = ttl;
+        lease_revoke(import, id);
     }
 }
 
@@ -196,14 +223,19 @@ void record_before_write(struct import *import)
     }
 }
 
+static void replace(struct import *import, int64_t id)
+{
+    lease_revoke(import, id);
+    (void)lease_grant(import, id, mark_ttl(import, import->mark));
+}
+
 void record_finish(struct import *import)
 {
-    /* Without it, the result would look like a restored backup. An empty cluster gets none, because
-     * any lease keeps it from receiving a live import. */
-    if (import->etcd && import->zxid > 1) {
-        lease_revoke(import, import_lease(IMPORT_ETCD_FINISHED, 0));
-        (void)lease_grant(import, import_lease(IMPORT_ETCD_FINISHED, 0), FINISHED_TTL);
-    }
+    /* An import from etcd that has copied nothing leaves a cluster that can still take any. */
+    if (import->etcd ? import->zxid > 1 : !import->earlier.finished || scope_of(import).size == 0)
+        replace(import, finished_lease(import));
+    if (import->consul)
+        replace(import, import_lease(IMPORT_FINISHED, FINISHED_CONSUL_LAST));
     for (uint32_t slot = 0; slot < IMPORT_SLOTS; slot++) {
         int64_t id = import_lease(unfinished(import), slot);
         int64_t ttl = granted_ttl(import, id);
@@ -211,8 +243,8 @@ void record_finish(struct import *import)
             lease_revoke(import, id);
         else if (ttl > 0)
             fprintf(stderr,
-                    "synod import: warning: an import of another %s is unfinished: run it again "
-                    "with --replace, or dismiss it with `synod lease revoke %" PRIx64 "`\n",
+                    "synod import: warning: an import of another %s is unfinished: run it again, "
+                    "or dismiss it with `synod lease revoke %" PRIx64 "`\n",
                     import->consul ? "prefix" : "path", (uint64_t)id);
     }
 }

@@ -31,6 +31,9 @@ static const struct option flags[] = {
     {"replace", OPTION_BOOL, .group = "From ZooKeeper or Consul",
      .help = "delete this cluster's znodes at PATH first, or make its Consul keys under --prefix "
              "equal to the source's"},
+    {"overwrite", OPTION_BOOL,
+     .help = "like --replace, even if clients use newer data, or the source was restored or "
+             "replaced"},
     {"prefix", OPTION_STRING, .group = "From Consul", .hint = "PREFIX",
      .help = "copy only the keys that begin with PREFIX"},
     {"datacenter", OPTION_STRING, .hint = "NAME",
@@ -89,6 +92,11 @@ static const struct options_spec spec = {
         "CONSUL_CLIENT_CERT,\n"
         "CONSUL_CLIENT_KEY and CONSUL_TLS_SERVER_NAME.\n"
         "\n"
+        "Every import stops if its source is this cluster, or was restored or replaced. To resume "
+        "an\n"
+        "interrupted import, run it again. After a finished one, --replace is refused if clients\n"
+        "have changed the data and are still connected.\n"
+        "\n"
         "Exit codes: 0 done, 1 failed, 2 usage, 3 no such PATH or no Consul keys, 4 cannot "
         "connect,\n"
         "5 timed out.\n",
@@ -118,6 +126,7 @@ static const char *misplaced_flag(const struct options *options, bool etcd, bool
                 {"resume", etcd},
                 {"live", etcd},
                 {"abort", etcd},
+                {"overwrite", !etcd},
                 {"prefix", consul},
                 {"datacenter", consul},
                 {"source-token-file", consul},
@@ -197,6 +206,7 @@ static enum exit_code run(struct session *session, const struct options *options
     if (options_bool(options, "live") || options_bool(options, "abort"))
         return shard_import_live(session, options);
     arena_init(&import.arena, cli_mem());
+    import_tick(&import, NULL);
     if (import.etcd)
         import_etcd(&import);
     else if (consul)
@@ -211,7 +221,7 @@ static enum exit_code run(struct session *session, const struct options *options
         record_finish(&import);
         import_report(&import, "done", "Clients can connect to this cluster now.\n");
     }
-    arena_release(&import.arena);
+    import_release(&import);
     return import.code;
 }
 

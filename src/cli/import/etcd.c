@@ -1,6 +1,7 @@
 /* synod import ENDPOINTS: the keys of an etcd as they are at one revision, then every revision
  * after it (copier.h). Leases are held until the switch, because an expiry would make a revision.
  */
+#include "cli/copy/guard.h"
 #include "cli/copy/preflight.h"
 #include "cli/copy/record.h"
 #include "cli/import/import.h"
@@ -39,7 +40,7 @@ static void follow(struct copier *c, int64_t until)
     struct follower follower = {c, until, false};
     if (!copier_good(c) || c->request.upto >= until)
         return;
-    enum exit_code code = watcher_run_source(c->source, &c->range, &from, on_events, &follower);
+    enum exit_code code = copier_watch(c, &from, on_events, &follower);
     copier_flush(c);
     if (copier_good(c))
         c->import->code = code;
@@ -131,7 +132,8 @@ static bool check_first(struct copier *c)
     preflight_data(c, c->request.upto);
     if (c->import->check.only && c->request.upto > 1)
         preflight_compare(c);
-    record_check(c->import);
+    record_load(c->import);
+    guard_leases(c->import);
     return check_conclude(c->import);
 }
 
@@ -156,25 +158,23 @@ void import_etcd(struct import *import)
 {
     struct session source;
     struct copier c;
-    bool same = false;
     import->code = copying_open(&source, import->options, "source", "import: the source");
     if (import->code != EXIT_CODE_OK)
         return;
     copier_init(&c, import, &source, "");
+    import_tick(import, &source);
     check_target_login(import);
-    if (import->code == EXIT_CODE_OK)
-        import->code = copying_same_cluster(&source, import->session, &same);
+    copier_seek(&c, copier_revision(&c, import->session));
+    c.identity.probes = true;
+    c.identity.suspects = c.request.upto > 1 && !import->check.only;
+    copier_identify(&c);
     if (source.rpc.status.code != GRPC_OK)
         fputs("The source's login and TLS settings are --source-user, --source-cacert, "
               "--source-cert and --source-key.\n",
               stderr);
-    if (same)
-        import_fail(import, EXIT_CODE_USAGE,
-                    "the source and the destination have the same cluster ID: set --endpoints to "
-                    "the new cluster, or create it with another --initial-cluster-token");
-    copier_seek(&c, copier_revision(&c, import->session));
     if (check_first(&c))
         copy_and_switch(&c);
     copier_release(&c);
+    import->source = NULL;
     session_release(&source);
 }

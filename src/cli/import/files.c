@@ -187,13 +187,14 @@ static void walk(void *owner, struct survey *survey)
     f->survey = NULL;
 }
 
-static void find_nodes(void *owner, const struct bytes *paths, size_t count, bool *ret_found)
+static void find_nodes(void *owner, const struct bytes *paths, size_t count,
+                       struct survey_stat *ret_stats)
 {
     const struct files *f = owner;
-    struct znode_key key;
-    struct bytes node;
-    for (size_t i = 0; i < count; i++)
-        ret_found[i] = keyspace_get(f->image.rows, znode_key_node(&key, paths[i]), &node);
+    for (size_t i = 0; i < count; i++) {
+        ret_stats[i].unreadable = false;
+        ret_stats[i].found = image_stat(&f->image, paths[i], &ret_stats[i].stat);
+    }
 }
 
 void import_files(struct import *import, const char *directory)

@@ -449,6 +449,16 @@ static struct znode_op op_of(struct image *image, const struct row *row, struct 
     return op;
 }
 
+bool image_stat(const struct image *image, struct bytes path, struct znode_stat *ret_stat)
+{
+    struct node node;
+    if (!get_node(image, path, &node))
+        return false;
+    *ret_stat = node.stat;
+    ret_stat->cversion = (int32_t)(2 * (uint32_t)node.stat.cversion); /* as without children */
+    return true;
+}
+
 void image_visit(struct image *image, void *owner,
                  void (*on_node)(void *owner, const struct znode_op *op),
                  void (*on_session)(void *owner, const struct znode_session *session))

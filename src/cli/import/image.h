@@ -32,6 +32,8 @@ bool image_replayed(const struct image *image, uint64_t zxid);
 /* Adler-32, which both kinds of file use. */
 uint64_t image_checksum(struct bytes bytes);
 
+/* False: there is no such node. */
+bool image_stat(const struct image *image, struct bytes path, struct znode_stat *ret_stat);
 /* After the last log: visits the tree in the order that an import request needs. Parents come
  * before their children, and ephemeral nodes last, after the sessions. */
 void image_visit(struct image *image, void *owner,

@@ -36,7 +36,11 @@ struct live {
     struct buffer output;
     struct arena answers;
     int32_t xid;
-    uint64_t zxid;           /* the highest seen */
+    uint64_t session;
+    uint8_t password[ZNODE_PASSWORD_SIZE];
+    uint64_t zxid;        /* the highest seen */
+    uint64_t answer_zxid; /* of the last answer */
+    uint64_t reconnects;
     struct keyspace *copied; /* maps a path to a hash of what was written */
     struct keyspace *round;
     struct keyspace *changed; /* for the next round */
@@ -116,6 +120,7 @@ static int32_t source_answer(struct live *l, struct reader *ret_body)
             dial_give_up(&l->dial, "the server does not speak ZooKeeper's protocol");
         if ((int64_t)zxid > (int64_t)l->zxid)
             l->zxid = zxid;
+        l->answer_zxid = zxid;
         if (xid != JUTE_XID_EVENT)
             return error;
         (void)jute_read_long(ret_body); /* type and state */
@@ -153,13 +158,17 @@ static void source_connect(struct live *l, uint64_t limit_ms)
     l->taken = 0;
     buffer_init(out, cli_mem(), INT32_MAX);
     jute_int(out, 3 * sizeof(int32_t) + 2 * sizeof(uint64_t) + sizeof no_password + 1);
-    jute_int(out, 0); /* the protocol's version */
-    jute_long(out, l->zxid);
+    jute_int(out, 0);  /* the protocol's version */
+    jute_long(out, 0); /* the last zxid seen: a server that has gone back would only hang up */
     jute_int(out, SESSION_MS);
     jute_long(out, 0);
     jute_bytes(out, bytes_of(no_password, sizeof no_password));
     buffer_u8(out, false); /* read-only */
     struct reader answer = next_packet(l, limit_ms);
+    (void)jute_read_long(&answer); /* version and timeout */
+    l->session = jute_read_long(&answer);
+    struct bytes password = jute_read_bytes(&answer, NULL);
+    (void)bytes_copy(l->password, bytes_take(&password, sizeof l->password));
     for (size_t i = 0; i < digests_count; i++) {
         struct bytes secret = bytes_text(digests[i]);
         begin_request(l, JUTE_AUTH, 3 * sizeof(int32_t) + scheme.size + secret.size);
@@ -185,7 +194,7 @@ static void fail_unreachable(struct live *l)
     import_fail(
         l->import, EXIT_CODE_UNREACHABLE, "%s: %s: %s", l->server->text, l->dial.why,
         l->import->recorded
-            ? "the import is unfinished. When ZooKeeper is back, run it again with --replace"
+            ? "the import is unfinished. When ZooKeeper is back, run it again"
             : "SOURCE must be a directory, or the client port of a ZooKeeper that has a quorum");
 }
 
@@ -206,10 +215,33 @@ static void source_sync(struct live *l)
     (void)source_answer(l, &answer);
 }
 
+/* The cluster has the import's session only if the source is one of its members. */
+static bool source_is_target(struct live *l)
+{
+    Synod__V1__ImportClientsRequest request = SYNOD__V1__IMPORT_CLIENTS_REQUEST__INIT;
+    struct session *target = l->import->session;
+    request.zookeeper_session = l->session;
+    request.zookeeper_password = pb_bytes(bytes_of(l->password, sizeof l->password));
+    if (!going(l))
+        return false;
+    enum exit_code code = session_try(target, &rpc_import_clients, &request.base);
+    const Synod__V1__ImportClientsResponse *response = session_response(target);
+    if (target->rpc.status.code == GRPC_UNIMPLEMENTED) {
+        check_finding(l->import, FINDING_WARNING, "not_checked",
+                      "this member's release cannot tell whether the source is this cluster: make "
+                      "sure that SOURCE leads to the old servers");
+    } else if (response == NULL) {
+        import_note(l->import, target, code);
+        import_explain(l->import, &rpc_import_clients, code);
+    }
+    return response != NULL && response->has_zookeeper_session;
+}
+
 /* If the connection is lost, waits for a new one. Returns whether to repeat the last requests. */
 static bool reconnects(struct live *l)
 {
     bool lost = !going(l);
+    uint64_t seen = l->zxid;
     for (uint64_t since_ns = uv_hrtime(); l->import->code == EXIT_CODE_OK && !going(l);) {
         if (l->following && !switching)
             since_ns = uv_hrtime();
@@ -220,7 +252,16 @@ static bool reconnects(struct live *l)
             source_sync(l);
         }
     }
-    return lost && going(l);
+    if (!lost || !going(l))
+        return false;
+    struct evidence evidence = {.is_target = source_is_target(l)};
+    if (l->answer_zxid < seen)
+        evidence_contradict(&evidence,
+                            "is at zxid 0x%" PRIx64 ", but 0x%" PRIx64 " was already read",
+                            l->answer_zxid, seen);
+    guard_source(l->import, &evidence);
+    l->reconnects++;
+    return going(l);
 }
 
 /* --- One node -------------------------------------------------------------------------------- */
@@ -390,17 +431,39 @@ static void walk(void *owner, struct survey *survey)
     arena_release(&batch);
 }
 
-static void find_nodes(void *owner, const struct bytes *paths, size_t count, bool *ret_found)
+static void find_nodes(void *owner, const struct bytes *paths, size_t count,
+                       struct survey_stat *ret_stats)
 {
     struct live *l = owner;
     struct reader answer;
     do {
         for (size_t i = 0; i < count; i++)
             source_ask(l, JUTE_EXISTS, paths[i], false);
-        for (size_t i = 0; i < count; i++)
-            ret_found[i] = source_answer(l, &answer) != ZNODE_NO_NODE;
+        for (size_t i = 0; i < count; i++) {
+            int32_t error = source_answer(l, &answer);
+            ret_stats[i].found = error != ZNODE_NO_NODE;
+            ret_stats[i].unreadable = error != ZNODE_OK && error != ZNODE_NO_NODE;
+            jute_read_stat(&answer, false, &ret_stats[i].stat);
+        }
         arena_reset(&l->answers);
     } while (reconnects(l));
+    l->import->zxid = l->zxid;
+}
+
+/* All evidence comes from one connection, except for --check, which reports as it goes. */
+static void identify(void *owner, struct evidence *evidence, bool audits)
+{
+    struct live *l = owner;
+    const struct survey_source source = {.owner = l, .find = find_nodes};
+    const struct evidence given = *evidence;
+    uint64_t before;
+    do {
+        before = l->reconnects;
+        *evidence = given;
+        evidence->is_target = before == 0 && source_is_target(l);
+        if (audits && !evidence->is_target)
+            survey_audit(l->import, &source, evidence);
+    } while (before != l->reconnects && !l->import->check.only);
 }
 
 /* --- Rounds ---------------------------------------------------------------------------------- */
@@ -440,6 +503,9 @@ static bool round_is_still(struct live *l)
 {
     bool still = try_round(l);
     while (reconnects(l)) {
+        struct evidence evidence = {0};
+        identify(l, &evidence, true);
+        guard_source(l->import, &evidence);
         doubt_all(l);
         still = try_round(l);
     }
@@ -475,7 +541,7 @@ static void copy(struct live *l)
 {
     struct import *import = l->import;
     struct reader answer;
-    const struct survey_source source = {.owner = l, .walk = walk, .find = find_nodes};
+    const struct survey_source source = {l, walk, find_nodes, identify, .files = false};
     for (size_t i = 1; i < l->servers_count && !going(l); i++)
         try_next_server(l, 0);
     source_sync(l);
@@ -496,7 +562,7 @@ static void copy(struct live *l)
         if (i == LAST_ROUNDS)
             import_fail(import, EXIT_CODE_FAILED,
                         "the source is still receiving writes, so the copy is inconsistent: stop "
-                        "its clients, and import again with --replace");
+                        "its clients, and import again");
     }
 }
 

@@ -28,6 +28,7 @@ struct survey {
     uint64_t packet_bytes_max; /* of the cluster's ZooKeeper clients; 0: unknown */
     bool skips_acls;           /* the cluster does */
 
+    bool has_nodes; /* besides the built-in and the ephemeral ones */
     uint64_t bytes;
     uint64_t largest_bytes;
     struct znode_key largest;
@@ -51,17 +52,15 @@ static void tally_if(struct tally *tally, bool applies, struct bytes path)
         tally->first = check_name(path);
 }
 
-/* NULL after a failure, or from a member that lacks the method. Valid until the next call. */
-static const Synod__V1__ReadNodesResponse *read_nodes(struct survey *s,
+const Synod__V1__ReadNodesResponse *survey_read_nodes(struct import *import,
                                                       const Synod__V1__ReadNodesRequest *request)
 {
-    struct import *import = s->import;
-    if (!going(s))
+    if (import->code != EXIT_CODE_OK)
         return NULL;
     enum exit_code code = session_try(import->session, &rpc_read_nodes, &request->base);
     if (import->session->rpc.status.code != GRPC_UNIMPLEMENTED) {
         session_explain(import->session, &rpc_read_nodes, code);
-        import->code = code;
+        import_note(import, import->session, code);
     } else if (import->check.compares) {
         import_fail(import, EXIT_CODE_FAILED,
                     "this member's release cannot compare znodes: upgrade the cluster first");
@@ -74,13 +73,6 @@ static const Synod__V1__ReadNodesResponse *read_nodes(struct survey *s,
 static uint64_t hash_entry(uint64_t hash, uint32_t rights, struct bytes scheme, struct bytes id)
 {
     return hash_bytes(hash_bytes(hash_bytes(hash, bytes_of(&rights, sizeof rights)), scheme), id);
-}
-
-/* Each side maintains the usage of a quota itself, and counts its own ephemeral nodes in it. */
-static bool is_quota_usage(struct bytes path)
-{
-    return bytes_begin(path, bytes_text("/zookeeper/quota/")) &&
-           bytes_is(bytes_from(path, znode_parent(path).size), "/zookeeper_stats");
 }
 
 /* NULL if they are equal. cversion and pzxid are left out, because they change when an ephemeral
@@ -123,7 +115,7 @@ static void compare_batch(struct survey *s)
         Synod__V1__ReadNodesRequest request = SYNOD__V1__READ_NODES_REQUEST__INIT;
         request.paths = s->paths + done;
         request.n_paths = s->count - done;
-        const Synod__V1__ReadNodesResponse *page = read_nodes(s, &request);
+        const Synod__V1__ReadNodesResponse *page = survey_read_nodes(s->import, &request);
         if (page == NULL)
             break;
         for (size_t i = 0; i < page->n_nodes && done < s->count; i++, done++) {
@@ -150,31 +142,6 @@ static void compare_node(struct survey *s, const struct znode_op *op)
     s->summaries[s->count++] = summary;
     if (s->count == SURVEY_BATCH_MAX)
         compare_batch(s);
-}
-
-/* Lists the cluster's nodes, and asks the source for each. */
-static void find_extra_nodes(struct survey *s)
-{
-    Synod__V1__ReadNodesRequest request = SYNOD__V1__READ_NODES_REQUEST__INIT;
-    const Synod__V1__ReadNodesResponse *page;
-    struct bytes paths[SURVEY_BATCH_MAX];
-    bool found[SURVEY_BATCH_MAX];
-    struct znode_key after = {0};
-    request.subtree = pb_bytes(s->import->path);
-    while ((page = read_nodes(s, &request)) != NULL && page->n_nodes > 0) {
-        size_t count = (size_t)min_u64(page->n_nodes, SURVEY_BATCH_MAX);
-        for (size_t i = 0; i < count; i++)
-            paths[i] = bytes_pb(page->nodes[i]->path);
-        s->source->find(s->source->owner, paths, count, found);
-        for (size_t i = 0; going(s) && i < count; i++) {
-            if (found[i] || znode_permanent(paths[i]))
-                continue;
-            check_difference(s->import, paths[i], "is only in this cluster");
-            check_compared(s->import);
-        }
-        after.size = 0;
-        request.after = pb_bytes(znode_key_add(&after, paths[count - 1]));
-    }
 }
 
 /* --- Checking --------------------------------------------------------------------------------- */
@@ -213,6 +180,8 @@ void survey_node(struct survey *s, const struct znode_op *op)
 {
     struct import *import = s->import;
     uint64_t request_bytes = import_node_bytes(op);
+    import->read++;
+    s->has_nodes |= op->mode != ZNODE_EPHEMERAL && !znode_permanent(op->path);
     if (op->mode == ZNODE_EPHEMERAL && !s->source->sessions) {
         tally_if(&s->ephemeral, true, op->path);
         return;
@@ -309,14 +278,10 @@ bool survey_tree(struct import *import, const struct survey_source *source)
 {
     const Synod__V1__ReadNodesRequest nothing = SYNOD__V1__READ_NODES_REQUEST__INIT;
     struct survey s = {.import = import, .source = source};
-    bool filled = import_locate(import);
-    import->check.compares = filled && import->check.only;
-    if (filled && !import->check.only && !options_bool(import->options, "replace"))
-        check_finding(import, FINDING_PROBLEM, "not_empty",
-                      "this cluster already has nodes at %s: add --check to compare them with the "
-                      "source's, or --replace to delete them first",
-                      (const char *)import->path.data);
-    const Synod__V1__ReadNodesResponse *settings = read_nodes(&s, &nothing);
+    struct evidence evidence = {.filled = import_locate(import)};
+    import->check.compares = evidence.filled && import->check.only;
+    record_load(import);
+    const Synod__V1__ReadNodesResponse *settings = survey_read_nodes(import, &nothing);
     if (!going(&s))
         return false;
     s.packet_bytes_max = settings != NULL ? settings->packet_bytes_max : 0;
@@ -325,12 +290,16 @@ bool survey_tree(struct import *import, const struct survey_source *source)
     import->state = "checking";
     source->walk(source->owner, &s);
     compare_batch(&s);
-    if (import->check.compares)
-        find_extra_nodes(&s);
+    bool audits = import->check.compares || (evidence.filled && import->replaces);
+    if (source->identify != NULL)
+        source->identify(source->owner, &evidence, audits);
+    else if (audits)
+        survey_audit(import, source, &evidence);
+    evidence.source_empty = !s.has_nodes;
     report_all(&s);
-    import->state = "copying";
     arena_release(&s.arena);
-    record_check(import);
+    guard_start(import, &evidence);
+    import->state = "copying";
     if (check_conclude(import))
         record_before_write(import);
     return import->recorded && import->code == EXIT_CODE_OK;

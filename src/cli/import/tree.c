@@ -11,7 +11,7 @@
 #define BATCH_BYTES_MAX ((size_t)256 * 1024) /* a larger node is written alone */
 
 static const struct rpc_method rpc_import = {
-    "/synod.v1.Tree/Graft", &synod__v1__graft_response__descriptor, "import again with --replace"};
+    "/synod.v1.Tree/Graft", &synod__v1__graft_response__descriptor, "import again"};
 static const struct rpc_method rpc_leaves = {"/synod.v1.Tree/Leaves",
                                              &synod__v1__leaves_response__descriptor, NULL};
 
@@ -35,7 +35,7 @@ void import_flush(struct import *import)
         if (import->code != EXIT_CODE_OK && request.n_nodes > 0 && import_too_large(import))
             print_safely(stderr,
                          "The request with the node %s has %zu bytes. Raise --max-request-bytes on "
-                         "every member, and import again with --replace.\n",
+                         "every member, and import again.\n",
                          check_name(bytes_pb(request.nodes[0]->path)).text,
                          protobuf_c_message_get_packed_size(&request.base));
     }
@@ -125,7 +125,8 @@ static bool occupied(struct import *import, struct bytes path, bool prune)
     bool found = false;
     request.path = copying_keep(&import->arena, path);
     if (import->code == EXIT_CODE_OK)
-        import->code = session_call(import->session, &rpc_leaves, &request.base);
+        import_note(import, import->session,
+                    session_call(import->session, &rpc_leaves, &request.base));
     if (import->code != EXIT_CODE_OK)
         return false;
     Synod__V1__LeavesResponse *leaves = session_take_response(import->session);
@@ -151,12 +152,12 @@ bool import_locate(struct import *import)
 
 void import_prepare(struct import *import)
 {
-    bool replace = options_bool(import->options, "replace");
+    bool replace = import->replaces;
     while (occupied(import, import->path, replace)) {
         if (!replace)
             import_fail(import, EXIT_CODE_FAILED,
                         "a client has created nodes at %s during the checks: stop it, and import "
-                        "again with --replace",
+                        "again",
                         (const char *)import->path.data);
     }
 }

@@ -1,11 +1,6 @@
 /* synod watch: prints changes as they happen, until Ctrl-C. */
 #include "cli/keys/keys.h"
 
-#define AWAY_REPORT_MS 1000 /* a shorter outage of a copy's source is not worth a message */
-#define REPLACED                                                                                   \
-    ", so it was restored or replaced. If its data is right, copy it from the start into an "      \
-    "empty destination\n"
-
 static const struct option flags[] = {
     {"rev", OPTION_NUMBER, .group = "Watching", .maximum = INT64_MAX, .hint = "REVISION",
      .help = "start at this revision (default: the next change)"},
@@ -47,13 +42,7 @@ Mvccpb__KeyValue kv_of(const struct synod_pair *pair)
     return kv;
 }
 
-struct watcher {
-    int64_t *next;
-    watcher_events_fn on_events;
-    void *owner;
-};
-
-static bool hand_on(void *owner, const struct synod_reply *reply)
+bool watcher_hand_on(void *owner, const struct synod_reply *reply)
 {
     struct watcher *watcher = owner;
     if (reply->status == SYNOD_PENDING)
@@ -70,8 +59,8 @@ static bool hand_on(void *owner, const struct synod_reply *reply)
     return true;
 }
 
-static struct synod_task *watch_start(struct session *session, const struct range *range,
-                                      const struct synod_watch_options *options)
+struct synod_task *watcher_start(struct session *session, const struct range *range,
+                                 const struct synod_watch_options *options)
 {
     struct synod_keys keys = {.key = from_wire(range->key), .end = from_wire(range->end)};
     return synod_watch(session->synod, keys, options);
@@ -82,82 +71,8 @@ enum exit_code watcher_run(struct session *session, const struct range *range,
                            void *owner)
 {
     struct watcher watcher = {&options->revision, on_events, owner};
-    return session_follow(session, watch_start(session, range, options), false, hand_on, &watcher);
-}
-
-struct source_watcher {
-    struct watcher watcher;
-    struct session *session;
-    const struct range *range;
-    uint64_t cluster_id; /* of the last reply; 0: unknown */
-    bool away;
-    bool reported; /* that it is away */
-    bool replaced;
-};
-
-/* Without an outage, a new ID means that the watch has followed a move of the keys. */
-static bool check_identity(struct source_watcher *w, uint64_t id)
-{
-    w->replaced = w->away && w->cluster_id != 0 && id != 0 && id != w->cluster_id;
-    if (w->replaced)
-        print_safely(stderr, "synod %s: the source has returned with another cluster ID" REPLACED,
-                     w->session->command);
-    w->cluster_id = id != 0 ? id : w->cluster_id;
-    return !w->replaced;
-}
-
-/* A source that was restored or replaced accepts a watch from a revision that it has not reached,
- * and sends none of the changes before that one. */
-static void check_return(struct source_watcher *w)
-{
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = w->range->key;
-    request.count_only = true;
-    if (session_try(w->session, &rpc_range, &request.base) != EXIT_CODE_OK)
-        return;
-    const Etcdserverpb__RangeResponse *found = session_response(w->session);
-    int64_t copied = *w->watcher.next - 1;
-    if (found->header != NULL && !check_identity(w, found->header->cluster_id))
-        return;
-    w->replaced = found->header != NULL && found->header->revision < copied;
-    if (w->replaced)
-        print_safely(stderr,
-                     "synod %s: the source has returned at revision %" PRId64
-                     ", but revision %" PRId64 " was already copied" REPLACED,
-                     w->session->command, found->header->revision, copied);
-    else if (w->reported)
-        source_report_back(w->session);
-    w->away = w->reported = false;
-}
-
-static bool hand_on_from_source(void *owner, const struct synod_reply *reply)
-{
-    struct source_watcher *w = owner;
-    struct synod_error outage;
-    if ((reply->status == SYNOD_OK && !check_identity(w, reply->cluster_id)) ||
-        !hand_on(&w->watcher, reply))
-        return false;
-    int64_t away_ms = synod_outage_ms(w->session->synod, &outage);
-    if (away_ms > AWAY_REPORT_MS && !w->reported) {
-        source_report_away(w->session, outage.message);
-        w->reported = true;
-    }
-    if (away_ms > 0)
-        w->away = true;
-    else if (w->away)
-        check_return(w);
-    return !w->replaced;
-}
-
-enum exit_code watcher_run_source(struct session *session, const struct range *range,
-                                  struct synod_watch_options *options, watcher_events_fn on_events,
-                                  void *owner)
-{
-    struct source_watcher w = {
-        .watcher = {&options->revision, on_events, owner}, .session = session, .range = range};
-    struct synod_task *task = client_persist(watch_start(session, range, options));
-    enum exit_code code = session_follow(session, task, true, hand_on_from_source, &w);
-    return w.replaced ? EXIT_CODE_FAILED : code;
+    return session_follow(session, watcher_start(session, range, options), false, watcher_hand_on,
+                          &watcher);
 }
 
 struct printer {

@@ -35,23 +35,6 @@ enum exit_code copying_open(struct session *session, const struct options *optio
     return code;
 }
 
-enum exit_code copying_same_cluster(struct session *a, struct session *b, bool *ret_same)
-{
-    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    struct session *sides[] = {a, b};
-    uint64_t ids[2];
-    *ret_same = false;
-    for (size_t i = 0; i < 2; i++) {
-        enum exit_code code = session_call(sides[i], &rpc_member_list, &request.base);
-        if (code != EXIT_CODE_OK)
-            return code;
-        const Etcdserverpb__MemberListResponse *list = session_response(sides[i]);
-        ids[i] = list->header != NULL ? list->header->cluster_id : i;
-    }
-    *ret_same = ids[0] == ids[1];
-    return EXIT_CODE_OK;
-}
-
 void copying_any_size(struct session *session)
 {
     session->synod->grpc.any_size = true;

@@ -31,11 +31,15 @@ typedef bool (*watcher_events_fn)(void *owner, const struct synod_pair *events, 
 enum exit_code watcher_run(struct session *session, const struct range *range,
                            struct synod_watch_options *options, watcher_events_fn on_events,
                            void *owner);
-/* The same for the source of a copy, which has answered before: waits for as long as it is away.
- * Fails if it returns as another cluster, or without revisions that were already accepted. */
-enum exit_code watcher_run_source(struct session *session, const struct range *range,
-                                  struct synod_watch_options *options, watcher_events_fn on_events,
-                                  void *owner);
+/* The parts of that, for session_follow. The owner of watcher_hand_on is a struct watcher. */
+struct watcher {
+    int64_t *next;
+    watcher_events_fn on_events;
+    void *owner;
+};
+struct synod_task *watcher_start(struct session *session, const struct range *range,
+                                 const struct synod_watch_options *options);
+bool watcher_hand_on(void *owner, const struct synod_reply *reply);
 /* The pair as a protobuf message, which borrows from it. */
 Mvccpb__KeyValue kv_of(const struct synod_pair *pair);
 
@@ -90,8 +94,6 @@ void txn_text_release(struct txn_text *txn);
  * messages, and borrowed. */
 enum exit_code copying_open(struct session *session, const struct options *options,
                             const char *side, const char *name);
-/* Asks both for their cluster's id. A failure is printed, and leaves false. */
-enum exit_code copying_same_cluster(struct session *a, struct session *b, bool *ret_same);
 /* Raises the session's response limit from 64 MiB to 1 GiB. A copy cannot ask for less: etcd sends
  * a lagging watch 1,000 revisions at once, whatever their size. */
 void copying_any_size(struct session *session);

@@ -43,7 +43,9 @@ static void on_before_sleep(uv_prepare_t *handle)
 
 static void on_tick(uv_timer_t *timer)
 {
-    (void)timer;
+    const struct cli_host *host = container_of(timer, struct cli_host, tick);
+    if (host->on_tick != NULL)
+        host->on_tick(host->owner);
 }
 
 void cli_host_init(struct cli_host *host, struct synod *client)
@@ -54,6 +56,7 @@ void cli_host_init(struct cli_host *host, struct synod *client)
         uv_poll_init(&host->loop, &host->readable, synod_fd(host->synod)) != 0)
         panic("cannot create an event loop");
     host->grpc = &host->synod->grpc;
+    host->on_tick = NULL;
     net_loop_init(&host->net, &host->loop, cli_mem());
     uv_prepare_init(&host->loop, &host->before_sleep);
     uv_timer_init(&host->loop, &host->tick);

@@ -20,7 +20,9 @@ struct cli_host {
     struct net_loop net;
     uv_poll_t readable;
     uv_prepare_t before_sleep;
-    uv_timer_t tick; /* the loop iterates at least every GRPC_TICK_MS */
+    uv_timer_t tick;              /* the loop iterates at least every GRPC_TICK_MS */
+    void (*on_tick)(void *owner); /* may be NULL */
+    void *owner;
 };
 
 /* Takes ownership of the client; NULL: creates one without a user or a certificate. */

@@ -97,10 +97,12 @@ void mover_identify(struct mover *m, bool etcd_allowed)
 {
     m->source_id = identify(m, m->source, etcd_allowed);
     m->target_id = identify(m, m->target, false);
-    if (m->source_id == m->target_id)
+    if (m->source_id ==
+        m->target_id) /* records and proxies could not tell even separate ones apart */
         import_fail(&m->import, EXIT_CODE_USAGE,
                     "the source and the target have the same cluster ID: name the new cluster as "
                     "the target, or create it with another --initial-cluster-token");
+    m->copier.identity.cluster_id = m->source_id;
 }
 
 /* The target itself would refuse RECEIVE, but only after PREPARE has raised the source's version.
@@ -157,14 +159,17 @@ void mover_check_target(struct mover *m)
             "be merged. Use a new cluster");
     else
         check_target_members(m);
-    if (!begun && !used)
+    m->unused = !begun && !used;
+    if (m->unused)
         record_check_none(&m->import);
     if (!switched || m->import.check.only)
         preflight_access(&m->copier, whole ? COPY_LIVE : COPY_SPLIT);
     /* An earlier run may have left the source read-only, so a rerun does not read all keys. */
     if (whole && (!begun || m->import.check.only))
         preflight_data(&m->copier, begun ? revision : 0);
-    if (m->import.check.only && (revision > 1 || switched))
+    if (whole && m->import.check.only && (revision > 1 || switched))
         preflight_compare(&m->copier);
-    (void)check_conclude(&m->import);
+    if (!whole && !m->approved && !switched)
+        mover_check_hazards(m, begun ? revision : 0);
+    m->approved = check_conclude(&m->import);
 }

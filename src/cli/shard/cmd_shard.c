@@ -10,6 +10,8 @@ static const struct option flags[] = {
     {"local", OPTION_LIST, .hint = "KEY",
      .help = "split: a key outside PREFIX that the target also accepts, with its own value; "
              "repeatable"},
+    {"check", OPTION_BOOL, .help = "split: change nothing, and report what would go wrong"},
+    {"yes", OPTION_BOOL, .help = "split: do not ask for confirmation at a terminal"},
     {"force", OPTION_BOOL, .help = "repair: do not ask for confirmation"},
     {"to-user", OPTION_STRING, .env = "SYNOD_TO_USER", .hint = "NAME[:PASSWORD]",
      .help = "user name at the target (default: --user)"},
@@ -33,7 +35,9 @@ static const struct options_spec spec = {
         "       their writes briefly, and hands them to the target. First point their clients at\n"
         "       `synod proxy --prefix PREFIX`, which follows the move. If the command is\n"
         "       interrupted, run it again. After the move, running it again updates --to and\n"
-        "       --local. It raises both clusters' version to 6, and cannot be undone.\n"
+        "       --local. It raises both clusters' version to 6, and cannot be undone. It first\n"
+        "       warns of what could harm clients; --check reports only that, and exits with 1\n"
+        "       if it finds a problem.\n"
         "list   shows the prefix that this cluster has received, and those that it gave away.\n"
         "       If --endpoints has members of several clusters, it reports two owners of a "
         "prefix.\n"
@@ -54,18 +58,17 @@ static const struct options_spec spec = {
 
 static const struct rpc_method rpc_drop = SHARD_STEP("Drop");
 
-/* `login` may be NULL: the session then has no user. */
-static enum exit_code open_target(struct session *target, const struct options *options,
-                                  const char *endpoints, const struct login *login)
+enum exit_code shard_open_target(struct session *target, const struct options *options,
+                                 const char *endpoints, const struct login *login, bool as_proxy)
 {
     const struct options_spec plain = {.command = spec.command, .tables = {session_flags}};
-    bool own_ca = options_given(options, "to-cacert");
-    bool own_cert = options_given(options, "to-cert");
+    bool own_ca = !as_proxy && options_given(options, "to-cacert");
+    bool own_cert = !as_proxy && options_given(options, "to-cert");
     const char *user = login != NULL ? login->name : "";
     const char *password = login != NULL ? login->password : "";
-    if (login != NULL && options_given(options, "to-user"))
+    if (login != NULL && !as_proxy && options_given(options, "to-user"))
         user = options_string(options, "to-user");
-    if (login != NULL &&
+    if (login != NULL && !as_proxy &&
         (options_given(options, "to-user") || options_given(options, "to-password")))
         password = options_string(options, "to-password");
     const char *const values[][2] = {
@@ -108,33 +111,13 @@ static enum exit_code call_shard(struct session *session, const struct rpc_metho
 
 /* --- split and repair ------------------------------------------------------------------------- */
 
-/* Kubernetes' API server reads two keys beside a resource's prefix. */
-static void warn_of_kubernetes(const char *prefix, const char *const *local, size_t count)
-{
-    static const char registry[] = "/registry/";
-    size_t size = strlen(prefix);
-    if (size < sizeof registry || !bytes_begin(bytes_text(prefix), bytes_text(registry)))
-        return;
-    const struct bytes needed[] = {bytes_of(prefix, size - (prefix[size - 1] == '/')),
-                                   bytes_text("/registry/health")};
-    for (size_t k = 0; k < COUNT_OF(needed); k++) {
-        bool found = bytes_begin(needed[k], bytes_text(prefix));
-        for (size_t i = 0; i < count; i++)
-            found |= bytes_is(needed[k], local[i]);
-        if (!found)
-            print_safely(stderr,
-                         "synod shard: warning: a Kubernetes API server also needs --local %.*s; "
-                         "to add it, run the command again with all --local keys\n",
-                         (int)needed[k].size, (const char *)needed[k].data);
-    }
-}
-
 static enum exit_code split(struct mover *mover, const char *const *local, size_t count)
 {
     for (size_t i = 0; i < count; i++)
         mover->local_keys[mover->local_keys_count++] = pb_text(local[i]);
-    if (mover_good(mover))
-        warn_of_kubernetes(mover->prefix, local, count);
+    if (mover->import.check.only)
+        return split_check(mover);
+    mover_check_local_keys(mover);
     return mover_run(mover, "The target now serves the prefix. Take new backups of both clusters: "
                             "restoring an older\nbackup of the source would give the prefix two "
                             "owners. Then delete the source's old\ncopy with `synod shard drop "
@@ -166,11 +149,12 @@ static enum exit_code with_target(struct session *source, const struct options *
     }
     struct session target;
     struct mover mover;
-    enum exit_code code = open_target(&target, options, endpoints, &source->login);
+    enum exit_code code = shard_open_target(&target, options, endpoints, &source->login, false);
     if (code != EXIT_CODE_OK)
         return code;
     source->command = "shard: the source";
     mover_init(&mover, options, source, &target, prefix);
+    mover.import.check.only = options_bool(options, "check");
     mover_identify(&mover, false);
     code =
         splits ? split(&mover, local, count) : mover_repair(&mover, options_bool(options, "force"));
@@ -293,7 +277,7 @@ static enum exit_code check_target_active(const struct options *options,
                                           const Synod__V1__ShardRecord *move)
 {
     struct session target;
-    enum exit_code code = open_target(&target, options, move->endpoints, NULL);
+    enum exit_code code = shard_open_target(&target, options, move->endpoints, NULL, false);
     if (code != EXIT_CODE_OK)
         return code;
     Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
@@ -376,6 +360,8 @@ static enum exit_code run(struct session *session, const struct options *options
         return usage_error(options, "shard %s takes %s", verb, lists ? "no argument" : "a PREFIX");
     if (!splits && ((options_given(options, "to") && !repairs) || options_given(options, "local")))
         return usage_error(options, "--local applies only to split, and --to to split and repair");
+    if (!splits && (options_given(options, "check") || options_given(options, "yes")))
+        return usage_error(options, "--check and --yes apply only to split");
     if (!repairs && options_given(options, "force"))
         return usage_error(options, "--force applies only to repair");
     if (lists)

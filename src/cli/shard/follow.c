@@ -149,6 +149,8 @@ static void copy_events(struct mover *m, const Etcdserverpb__WatchResponse *resp
     for (size_t first = 0, end = 0; first < count && mover_good(m); first = end) {
         while (end < count && pairs[end].mod_revision == pairs[first].mod_revision)
             end++;
+        Mvccpb__KeyValue last = kv_of(&pairs[end - 1]);
+        copier_witness(&m->copier, &last, last.mod_revision);
         copier_add_events(&m->copier, pairs + first, end - first);
     }
     free(pairs);
@@ -227,6 +229,23 @@ static void compare(struct mover *m)
     }
 }
 
+/* An earlier run may have copied from a source that has since been rebuilt. */
+static void recall_source(struct mover *m)
+{
+    struct copier *c = &m->copier;
+    if (c->request.upto <= 1 || c->identity.witnesses[0].revision != 0)
+        return;
+    struct pages ours = copier_pages(c, m->target, 0);
+    for (const Mvccpb__KeyValue *kv; (kv = copier_next(c, &ours)) != NULL;) {
+        copier_witness(c, kv, kv->mod_revision);
+        if (ours.taken == ours.page->n_kvs)
+            break;
+    }
+    pages_release(&ours);
+    c->identity.revision = c->request.upto;
+    c->identity.generation = 0;
+}
+
 void mover_approach(struct mover *m)
 {
     struct copier *c = &m->copier;
@@ -234,6 +253,7 @@ void mover_approach(struct mover *m)
     if (m->leases_in_doubt)
         (void)mover_receive(m, m->source_id);
     copier_seek(c, copier_revision(c, m->target));
+    recall_source(m);
     import_report(&m->import, "copying", "");
     watch_from(m, c->request.upto);
     (void)catch_up(m);

@@ -3,6 +3,7 @@
  * give up, and has the calls that split.c (from Synod) and takeover.c (from etcd) share. */
 #include "cli/shard/mover.h"
 
+#include "cli/copy/guard.h"
 #include "cli/session/signals.h"
 
 #define SETBACKS_MAX 8U     /* failed rounds in a row */
@@ -78,6 +79,7 @@ void mover_init(struct mover *m, const struct options *options, struct session *
                         .prefix = prefix};
     arena_init(&m->import.arena, cli_mem());
     copier_init(&m->copier, &m->import, source, prefix);
+    import_tick(&m->import, source);
     m->copier.moving = true;
     m->copier.source_range = m->copier.target_range = &rpc_shard_range;
     feed_init(&m->feed);
@@ -90,7 +92,7 @@ void mover_release(struct mover *m)
     feed_release(&m->feed);
     buffer_release(&m->named_leases);
     copier_release(&m->copier);
-    arena_release(&m->import.arena);
+    import_release(&m->import);
 }
 
 /* --- Calls ------------------------------------------------------------------------------------ */
@@ -101,6 +103,7 @@ void mover_setback(struct mover *m, const struct session *side, enum exit_code c
     if (!mover_good(m))
         return;
     m->import.code = code;
+    (void)snprintf(m->import.failure, sizeof m->import.failure, "%s", text);
     m->copier.failed_at = side;
     m->copier.failure = (struct grpc_status){.code = GRPC_OK};
     (void)snprintf(m->copier.failure.message, sizeof m->copier.failure.message, "%s", text);
@@ -138,6 +141,22 @@ const Synod__V1__ShardResponse *mover_locate(struct mover *m, struct session *si
     return copier_ask(&m->copier, side, &rpc_shard_locate, &request.base);
 }
 
+/* A receiving cluster takes leases only from the mover. */
+static void restore_records(struct mover *m)
+{
+    static const struct rpc_method rpc_set_leases = SHARD_STEP("SetLeases");
+    Synod__V1__ShardLeases request = SYNOD__V1__SHARD_LEASES__INIT;
+    request.number = m->attempt;
+    request.ids = m->lifted.ids;
+    request.ttls = m->lifted.ttls;
+    request.n_ids = request.n_ttls = m->lifted.count;
+    void *response = session_take_response(m->target);
+    if (m->lifted.count > 0 && mover_insist(m, m->target, &rpc_set_leases, &request.base) != NULL)
+        m->lifted.count = 0;
+    rpc_forget(&m->target->rpc);
+    m->target->rpc.response = response;
+}
+
 const Synod__V1__ShardRecord *mover_receive(struct mover *m, uint64_t source_id)
 {
     Synod__V1__ShardRecord request = mover_record(m);
@@ -145,6 +164,9 @@ const Synod__V1__ShardRecord *mover_receive(struct mover *m, uint64_t source_id)
     request.from_etcd = m->from_etcd;
     request.local_keys = m->local_keys;
     request.n_local_keys = m->local_keys_count;
+    if (m->unused)
+        record_lift(&m->import, &m->lifted);
+    m->unused = false;
     const Synod__V1__ShardResponse *response =
         mover_insist(m, m->target, &rpc_receive, &request.base);
     if (response == NULL)
@@ -156,6 +178,7 @@ const Synod__V1__ShardRecord *mover_receive(struct mover *m, uint64_t source_id)
     m->attempt = response->own->number;
     m->leases_in_doubt = false;
     memcpy(m->ticket, response->own->ticket.data, sizeof m->ticket);
+    restore_records(m);
     return response->own;
 }
 
@@ -232,6 +255,18 @@ static bool waits_for_source(struct mover *m, bool waiting)
     return away;
 }
 
+/* etcd never refuses a moving prefix. It would look like an outage that does not end. */
+static void check_still_etcd(struct mover *m)
+{
+    struct evidence evidence = {0};
+    if (!m->from_etcd || m->copier.failed_at != m->source ||
+        m->copier.failure.error != ERROR_PREFIX_MOVING)
+        return;
+    forget_failure(m);
+    evidence_contradict(&evidence, "now answers as a Synod cluster that is receiving an import");
+    guard_source(&m->import, &evidence);
+}
+
 static void run_rounds(struct mover *m)
 {
     const struct copier *c = &m->copier;
@@ -241,6 +276,7 @@ static void run_rounds(struct mover *m)
         protocol_of(m)->round(m);
         if (m->import.switched && m->import.code == EXIT_CODE_OK)
             return;
+        check_still_etcd(m);
         bool decided = end_pause(m);
         waiting = !decided && waits_for_source(m, waiting);
         if (waiting) {
@@ -318,8 +354,11 @@ enum exit_code mover_abort(struct mover *m)
 {
     if (mover_good(m))
         protocol_of(m)->abort(m);
-    import_report(&m->import, "aborted",
-                  "The source keeps its keys and accepts writes. To resume, run the command "
-                  "without --abort.\n");
+    if (m->unbegun && mover_good(m) && !m->target->json)
+        puts("No live import into this cluster has begun, so there is nothing to abort.");
+    else
+        import_report(&m->import, "aborted",
+                      "The source keeps its keys and accepts writes. To resume, run the command "
+                      "without --abort.\n");
     return mover_explain(m);
 }

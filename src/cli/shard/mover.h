@@ -12,7 +12,9 @@
 #ifndef SYNOD_CLI_SHARD_MOVER_H
 #define SYNOD_CLI_SHARD_MOVER_H
 
+#include "cli/copy/check.h"
 #include "cli/copy/copier.h"
+#include "cli/copy/record.h"
 #include "service/shard/command.h"
 
 #include <synod_shard.pb-c.h>
@@ -55,9 +57,13 @@ struct mover {
     bool alarm_in_doubt;               /* a request to raise etcd's alarm may still be applied */
     /* etcd's TTLs are queried once, and again for the leases that changes have named since. */
     bool ttls_queried;
-    struct buffer named_leases; /* int64_t */
-    bool leases_in_doubt;       /* a SetLeases of this attempt may still be applied */
-    bool copied_all_leases;     /* an older member has also listed those that do not move */
+    struct buffer named_leases;  /* int64_t */
+    bool leases_in_doubt;        /* a SetLeases of this attempt may still be applied */
+    bool copied_all_leases;      /* an older member has also listed those that do not move */
+    bool unbegun;                /* --abort has found nothing to abort */
+    bool unused;                 /* the checks have just found the target new and empty */
+    struct record_leases lifted; /* the target's records of finished imports, until they are back */
+    bool approved;               /* a split has passed its checks, and was confirmed */
     struct feed feed;
     bool compared;      /* the target's keys were compared with the source's */
     unsigned freezes;   /* that were requested */
@@ -123,6 +129,13 @@ void mover_check_target(struct mover *m);
 const char *shard_unsupported(struct session *side, const struct grpc_status *status,
                               bool *ret_etcd);
 
+/* --- hazards.c: what a split would do to clients ---------------------------------------------- */
+
+void mover_check_local_keys(struct mover *m);
+/* Call it after the other checks, because it may ask the operator. The target has the keys up to
+ * `revision` already. */
+void mover_check_hazards(struct mover *m, int64_t revision);
+
 /* --- follow.c --------------------------------------------------------------------------------- */
 
 void feed_init(struct feed *feed);
@@ -143,10 +156,20 @@ size_t mover_copy_leases(struct mover *m);
 /* The source's record that covers the prefix, once no freeze holds; or NULL. */
 const Synod__V1__ShardRecord *mover_settled_move(struct mover *m);
 
+/* `synod shard split --check`, after mover_identify. Prints the outcome. */
+enum exit_code split_check(struct mover *m);
+
 /* --- owners.c --------------------------------------------------------------------------------- */
 
 /* shard_serves, for a cluster's response to Locate with this prefix. */
 bool located_serves(const Synod__V1__ShardResponse *response, struct bytes prefix);
+
+/* --- cmd_shard.c ------------------------------------------------------------------------------ */
+
+/* A session with the target's endpoints. With `as_proxy`, it has the source's TLS settings and
+ * login instead of the --to-* flags. `login` may be NULL: the session then has no user. */
+enum exit_code shard_open_target(struct session *target, const struct options *options,
+                                 const char *endpoints, const struct login *login, bool as_proxy);
 
 /* --- repair.c --------------------------------------------------------------------------------- */
 

@@ -66,7 +66,6 @@ static void describe_loss(struct mover *m, uint64_t source_id)
 
 static void confirm(struct mover *m, const char *otherwise)
 {
-    char answer[16] = "";
     if (!mover_good(m))
         return;
     if (isatty(STDIN_FILENO) != 1) {
@@ -74,9 +73,7 @@ static void confirm(struct mover *m, const char *otherwise)
                     "cannot ask for confirmation without a terminal: use --force");
         return;
     }
-    (void)fputs("\nType yes to continue: ", stderr);
-    if (fgets(answer, sizeof answer, stdin) == NULL || strcmp(answer, "yes\n") != 0)
-        import_fail(&m->import, EXIT_CODE_FAILED, "not confirmed; %s", otherwise);
+    import_confirm(&m->import, otherwise);
 }
 
 static void fence_source(struct mover *m, uint64_t source_id)

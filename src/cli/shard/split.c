@@ -175,6 +175,7 @@ static bool split_unfreeze(struct mover *m)
 static void split_abort(struct mover *m)
 {
     const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
+    m->unbegun = target != NULL && target->own == NULL;
     if (target != NULL && target->own != NULL)
         (void)mover_receive(m, m->source_id); /* a running mover stops at its next check */
     if (thaw(m, 0))
@@ -184,3 +185,39 @@ static void split_abort(struct mover *m)
 }
 
 const struct protocol split_protocol = {split_round, split_unfreeze, split_abort};
+
+/* --- --check ---------------------------------------------------------------------------------- */
+
+/* A refusal that the split would meet is one more finding. */
+static void check_source(struct mover *m)
+{
+    Synod__V1__ShardListRequest list = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
+    list.prefix = pb_text(m->prefix);
+    list.check = true;
+    if (!mover_good(m))
+        return;
+    enum exit_code code = session_try(m->source, &rpc_shard_leases, &list.base);
+    if (m->source->rpc.status.code == GRPC_FAILED_PRECONDITION)
+        check_finding(&m->import, FINDING_PROBLEM, "refused", "%s", m->source->rpc.status.message);
+    else
+        copier_note(&m->copier, m->source, &rpc_shard_leases, code);
+}
+
+enum exit_code split_check(struct mover *m)
+{
+    struct import *import = &m->import;
+    const Synod__V1__ShardRecord *move = move_in(mover_locate(m, m->source));
+    if (move != NULL) {
+        check_finding(
+            import, FINDING_PROBLEM, "moved",
+            "the prefix %s has already moved, or is moving, to %s: see `synod shard list`",
+            check_name(bytes_pb(move->prefix)).text, move->endpoints);
+    } else {
+        mover_check_local_keys(m);
+        check_source(m);
+        mover_check_target(m);
+    }
+    (void)mover_explain(m);
+    check_report(import);
+    return import->code;
+}

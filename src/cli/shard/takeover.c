@@ -185,12 +185,43 @@ static bool etcd_unfreeze(struct mover *m)
     return false;
 }
 
+/* Is this the etcd that was imported, as it was at the switch? */
+static bool is_as_imported(struct mover *m, int64_t revision)
+{
+    struct copier *c = &m->copier;
+    struct pages theirs = copier_pages(c, m->source, revision);
+    struct pages ours = copier_pages(c, m->target, revision);
+    const Mvccpb__KeyValue *a = NULL;
+    const Mvccpb__KeyValue *b = NULL;
+    do {
+        a = copier_next(c, &theirs);
+        b = copier_next(c, &ours);
+    } while (changes_equal(a, b));
+    bool same = a == NULL && b == NULL && mover_good(m);
+    if (c->failed_at == m->target && c->failure.error == ERROR_COMPACTED) {
+        m->import.code = EXIT_CODE_OK;
+        c->failed_at = NULL;
+    }
+    pages_release(&theirs);
+    pages_release(&ours);
+    return same;
+}
+
 /* The target is active, so etcd must stay read-only, even if the alarm was disarmed. But if etcd is
- * in use again, the operator has rolled back. */
+ * in use again, the operator has rolled back, or has rebuilt it for another purpose. */
 static void confirm_switch(struct mover *m, uint64_t attempt, int64_t revision)
 {
-    bool written = copier_revision(&m->copier, m->source) > revision;
+    int64_t current = copier_revision(&m->copier, m->source);
+    bool written = current > revision;
     if (!written && !read_alarms(m, attempt).has_current) {
+        if (current < revision || !is_as_imported(m, revision)) {
+            import_fail(&m->import, EXIT_CODE_FAILED,
+                        "the import has already finished, at revision %" PRId64
+                        ", and this etcd cannot be shown to have the data of that time. It may "
+                        "have been rebuilt, so it was not touched. If it is the old etcd, stop it",
+                        revision);
+            return;
+        }
         set_alarm(m, attempt, true);
         (void)fputs("etcd's CORRUPT alarm was disarmed; raising it again.\n", stderr);
         written = copier_revision(&m->copier, m->source) > revision;
@@ -231,6 +262,7 @@ static void etcd_round(struct mover *m)
 static void etcd_abort(struct mover *m)
 {
     const Synod__V1__ShardResponse *target = mover_locate(m, m->target);
+    m->unbegun = target != NULL && target->own == NULL;
     if (target != NULL && target->own != NULL && begin_attempt(m))
         import_fail(&m->import, EXIT_CODE_FAILED,
                     "cannot abort: the switch has already happened, and this cluster may have "
@@ -250,8 +282,9 @@ static enum exit_code only_check(struct mover *m)
                       "the live import into this cluster has not finished, so it serves no "
                       "clients: run the command without --check to finish it");
     mover_check_target(m);
+    (void)mover_explain(m);
     check_report(&m->import);
-    return mover_explain(m);
+    return m->import.code;
 }
 
 enum exit_code shard_import_live(struct session *target, const struct options *options)

@@ -22,6 +22,8 @@ enum refusal call_fence_range(const struct call *call, const struct key_range *r
     enum refusal refusal = call_fence_scope(call, false);
     if (refusal != REFUSAL_NONE || call_method(call)->unfenced)
         return refusal;
+    if (call->front->direct != NULL)
+        direct_note_range(call, range);
     return fence_read(front_machine(call->front), range);
 }
 
@@ -30,6 +32,8 @@ enum refusal call_fence_command(struct call *call, const struct command *command
     struct front *front = call->front;
     call->stream.foreign_lease =
         fence_foreign_lease(command, buffer_bytes(&call->stream.scope), &front->arena);
+    if (front->direct != NULL)
+        direct_note_command(call, command);
     if (!fence_active(front_machine(front)))
         return REFUSAL_NONE;
     bool writes = command->kind != COMMAND_TXN || !command_txn_read_only(&command->txn);

@@ -12,6 +12,7 @@
 #ifndef SYNOD_FRONT_SERVER_FRONT_H
 #define SYNOD_FRONT_SERVER_FRONT_H
 
+#include "front/server/direct.h"
 #include "front/server/exposition.h"
 #include "front/server/io_thread.h"
 #include "front/server/rates.h"
@@ -99,9 +100,10 @@ struct front {
     struct timer leader_timer;
     struct request progress_read; /* while the disk is full or stalled */
     bool progress_reading;
-    bool behind;           /* the last such read has failed */
-    struct list lasting;   /* calls that can last indefinitely, such as watches */
-    uint64_t fence_digest; /* the fence's hash at the last front_check_fence */
+    bool behind;                   /* the last such read has failed */
+    struct list lasting;           /* calls that can last indefinitely, such as watches */
+    uint64_t fence_digest;         /* the fence's hash at the last front_check_fence */
+    struct direct_clients *direct; /* NULL until a split asks for them (direct.h) */
 
     struct list parked;        /* woken calls that wait until a snapshot is installed */
     struct list deferred;      /* calls whose compressed message waits, oldest first */

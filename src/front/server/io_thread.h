@@ -139,7 +139,7 @@ static inline enum limit limit_of_resource(enum resource resource)
     return (enum limit)resource;
 }
 
-#define METHODS_MAX 136
+#define METHODS_MAX 144
 
 /* Statistics: of connections, which have no method, and of each method's calls. */
 enum io_stat {

@@ -315,6 +315,7 @@ static void front_free(struct front *front)
     logins_release(&front->logins);
     space_limits_free(front);
     meters_free(front);
+    direct_free(front);
     rates_free(front);
     hosts_release(&front->hosts);
     mem_free(front->mem, front, sizeof *front);

@@ -145,6 +145,7 @@ struct front_protocol {
     bool record_per_packet;    /* with TLS, a record ends after each length-prefixed packet */
     /* Appends the protocol's metrics, if it has a listener. May be NULL. */
     void (*metrics)(struct front_protocol *protocol, struct front *front, struct buffer *out);
+    _Atomic uint32_t connections; /* that are open */
 };
 
 /* What is served on the listeners that name no protocol. */
@@ -196,8 +197,9 @@ struct front_config {
     /* For each URL its protocol, or NULL for the API. The array itself may be NULL. */
     struct front_protocol *const *listen_protocols;
     struct front_protocol *shared_protocol; /* also accepted on the API's listeners; may be NULL */
-    struct net_tls *tls;                    /* borrowed; NULL: no TLS */
-    struct net_tls *members_tls;            /* only to report the certificate's expiry; or NULL */
+    const struct front_protocol *consul_protocol; /* may be NULL */
+    struct net_tls *tls;                          /* borrowed; NULL: no TLS */
+    struct net_tls *members_tls; /* only to report the certificate's expiry; or NULL */
     /* Zero selects the default, which ends each comment. */
     uint64_t request_bytes_max;     /* of a write; 1.5 MiB */
     uint32_t txn_ops_max;           /* 128 */

@@ -51,6 +51,7 @@ static struct front_socket *socket_new(struct io_thread *io, struct front_protoc
     struct front_socket *socket = mem_zero(io->mem, sizeof *socket);
     socket->io = io;
     socket->protocol = protocol;
+    protocol->connections++;
     socket->write_max = FRONT_GATHER_SIZE;
     list_init(&socket->dirty);
     list_init(&socket->spare);
@@ -81,6 +82,7 @@ void front_socket_close(struct front_socket *socket)
     if (socket->closing)
         return;
     socket->closing = true;
+    socket->protocol->connections--;
     list_remove(&socket->dirty);
     if (!list_empty(&socket->spare))
         socket->io->front->spares_count--;
@@ -168,8 +170,12 @@ static void receive_first(struct front_socket *socket, struct bytes bytes)
     struct bytes more = bytes_take(&rest, SOCKET_SNIFF_MAX - socket->sniffed_size);
     memcpy(socket->sniffed + socket->sniffed_size, more.data, more.size);
     struct bytes first = bytes_of(socket->sniffed, socket->sniffed_size + more.size);
-    if (socket->protocol == front->clients && shared != NULL && first.data[0] == shared->first_byte)
+    if (socket->protocol == front->clients && shared != NULL &&
+        first.data[0] == shared->first_byte) {
+        socket->protocol->connections--;
         socket->protocol = shared;
+        shared->connections++;
+    }
     const struct transport *transport = recognize(socket->protocol, first);
     if (transport == NULL) {
         ensure(first.size < SOCKET_SNIFF_MAX);

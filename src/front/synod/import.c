@@ -1,6 +1,7 @@
 /* The services that `synod import` uses. synod.v1.Tree imports ZooKeeper's nodes with their whole
  * Stat, and synod.v1.Import imports etcd's history with its revisions. */
 #include "front/synod/internal.h"
+#include "service/consul/read.h"
 #include "service/znode/read.h"
 
 #define IMPORT_MAX 1000u
@@ -226,7 +227,50 @@ static void call_import_limits(struct call *call, const void *message)
     call_reply(call, &response.base);
 }
 
+static void describe_sessions(const struct machine *machine,
+                              const Synod__V1__ImportClientsRequest *request,
+                              Synod__V1__ImportClientsResponse *response)
+{
+    struct znode_session session = {0};
+    while (!response->has_zookeeper_clients && znode_session_next(machine, &session))
+        response->has_zookeeper_clients = session.epoch > 0;
+    response->has_zookeeper_session =
+        znode_session(machine, request->zookeeper_session, &session) &&
+        bytes_equal(bytes_of(session.password, ZNODE_PASSWORD_SIZE),
+                    message_bytes(request->zookeeper_password));
+    response->consul_sessions = consul_totals(machine).sessions;
+}
+
+static void call_clients(struct call *call, const void *message)
+{
+    const Synod__V1__ImportClientsRequest *request = message;
+    struct front *front = call->front;
+    Synod__V1__ImportClientsResponse response = SYNOD__V1__IMPORT_CLIENTS_RESPONSE__INIT;
+    if (!call_require(call, request->prefix.len <= FENCE_PREFIX_MAX,
+                      "synod: a prefix may have at most 256 bytes"))
+        return;
+    describe_sessions(front_machine(front), request, &response);
+    if (front->config.consul_protocol != NULL)
+        response.consul_connections = front->config.consul_protocol->connections;
+    if (request->observe)
+        direct_observe(front, message_bytes(request->prefix));
+    const struct direct_clients *direct = front->direct;
+    if (direct != NULL && bytes_equal(message_bytes(request->prefix),
+                                      bytes_of(direct->prefix, direct->prefix_size))) {
+        response.n_direct = direct->count;
+        response.direct =
+            message_list(&front->arena, &synod__v1__direct_client__descriptor, direct->count);
+        for (size_t i = 0; i < direct->count; i++) {
+            response.direct[i]->host =
+                arena_string(&front->arena, load_name_bytes(&direct->clients[i].host));
+            response.direct[i]->user = message_data(load_name_bytes(&direct->clients[i].user));
+        }
+    }
+    call_reply(call, &response.base);
+}
+
 const struct method import_methods[] = {
+    {"Clients", NULL, ACCESS_ROOT, .fresh = true, .request = call_clients},
     {"Limits", NULL, ACCESS_ROOT, .fresh = true, .request = call_import_limits},
     {"Copy", NULL, ACCESS_ROOT, .fresh = true, .request = call_copy},
     {0},

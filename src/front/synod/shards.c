@@ -150,7 +150,9 @@ static void call_leases(struct call *call, const void *message)
     struct bytes prefix = message_bytes(request->prefix);
     Synod__V1__ShardLeases response = SYNOD__V1__SHARD_LEASES__INIT;
     uint32_t count;
-    if (!call_passes(call, call_check_corrupt(call)))
+    if (!call_passes(call, call_check_corrupt(call)) ||
+        (request->check &&
+         !call_passes(call, shard_check_move(front_machine(call->front), prefix))))
         return;
     const struct lease_info *leases = store_lease_list(front_store(call->front), arena, &count);
     response.prefix = request->prefix;

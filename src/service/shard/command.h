@@ -120,6 +120,8 @@ bool shard_move_at(const struct machine *machine, uint32_t index, struct shard *
 bool shard_lease_moves(const struct machine *machine, int64_t lease, struct bytes prefix);
 /* The keys that begin with a valid prefix. The range may point into the second argument. */
 struct key_range shard_range(struct bytes prefix, uint8_t buffer[FENCE_PREFIX_MAX]);
+/* Why PREPARE and FREEZE would refuse this prefix now. */
+enum refusal shard_check_move(const struct machine *machine, struct bytes prefix);
 
 /* --- Two owners ------------------------------------------------------------------------------- */
 

@@ -2,14 +2,6 @@
  * only one cluster serves each key (machine/fence.h). Also decides which leases move. */
 #include "service/shard/records.h"
 
-static bool range_overlaps(const struct key_range *range, struct bytes prefix)
-{
-    if (bytes_begin(range->key, prefix))
-        return true;
-    return range->end.size > 0 && bytes_compare(range->key, prefix) < 0 &&
-           (key_range_endless(range) || bytes_compare(range->end, prefix) > 0);
-}
-
 static bool range_within(const struct key_range *range, struct bytes prefix)
 {
     uint8_t buffer[FENCE_PREFIX_MAX];
@@ -47,7 +39,7 @@ static bool touches(const struct machine *machine, const struct touch *touch, st
     struct bytes key = BYTES_EMPTY;
     switch (touch->kind) {
     case TOUCH_RANGE:
-        return range_overlaps(&touch->range, prefix);
+        return fence_overlaps(&touch->range, prefix);
     case TOUCH_LEASE: /* FREEZE has checked that any one of its keys stands for all */
         (void)store_lease_first_key(machine->store, touch->lease, &key);
         return bytes_begin(key, prefix);

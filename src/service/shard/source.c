@@ -28,9 +28,8 @@ static bool has_shared_lease(const struct machine *machine, struct bytes prefix)
     return sides.shared;
 }
 
-enum refusal shard_apply_prepare(struct machine *machine, const struct command *command)
+enum refusal shard_check_move(const struct machine *machine, struct bytes prefix)
 {
-    struct bytes prefix = SHARD_COMMAND(command)->shard.prefix;
     struct shard other;
     uint32_t count = 0;
     if (shard_own(machine, &other)) {
@@ -46,6 +45,11 @@ enum refusal shard_apply_prepare(struct machine *machine, const struct command *
     if (count == SHARD_MOVES_MAX)
         return REFUSAL_SHARD_TOO_MANY;
     return has_shared_lease(machine, prefix) ? REFUSAL_SHARD_SHARED_LEASE : REFUSAL_NONE;
+}
+
+enum refusal shard_apply_prepare(struct machine *machine, const struct command *command)
+{
+    return shard_check_move(machine, SHARD_COMMAND(command)->shard.prefix);
 }
 
 enum refusal shard_apply_freeze(struct machine *machine, const struct command *command)

@@ -4,6 +4,7 @@
  * back and compared.
  *
  * A write whose outcome is unknown ends the import. */
+#include "cli/copy/guard.h"
 #include "cli/copy/record.h"
 #include "cli/import/consul/source.h"
 #include "cli/keys/keys.h"
@@ -20,7 +21,7 @@
 
 #define UNREADABLE                                                                                 \
     "the source lists the key %.*s, but does not return its value: use a token that can read it"
-#define FIND_OUT "import again with --replace"
+#define FIND_OUT "import again"
 static const struct rpc_method rpc_raise_index = {
     "/synod.v1.ConsulImport/RaiseIndex", &synod__v1__raise_index_response__descriptor, FIND_OUT};
 static const struct rpc_method rpc_write_keys = {
@@ -40,10 +41,15 @@ struct copy {
     struct source source;
     struct keyspace *names;  /* the source's keys, as last listed */
     struct keyspace *stored; /* the cluster's keys, each with a struct stored */
-    struct arena entries;    /* of the current read */
-    struct bytes missed;     /* a listed key that this round could not read; in `names` */
+    struct keyspace *seen;   /* the highest index that each of the source's keys has had */
+    struct evidence evidence;
+    struct arena entries; /* of the current read */
+    struct bytes missed;  /* a listed key that this round could not read; in `names` */
     uint64_t compared;
-    uint64_t same_index;      /* compared keys with the same index on both sides */
+    uint64_t same_index; /* keys with the same value and index on both sides */
+    bool overtaken;      /* a key's index is at least as high at the source as in the cluster */
+    bool lacks_keys;     /* the cluster does, of the source's */
+    uint64_t index;      /* the cluster's highest under the prefix */
     uint64_t value_bytes_max; /* for the cluster's Consul clients; 0: unknown */
 
     /* Of the source's keys, for the checks. The names are in `names`. */
@@ -92,7 +98,7 @@ static void call(struct copy *c, const struct rpc_method *method, const Protobuf
     struct session *session = c->import->session;
     if (!going(c))
         return;
-    c->import->code = session_try(session, method, request);
+    import_note(c->import, session, session_try(session, method, request));
     if (going(c))
         return;
     const struct grpc_status *status = &session->rpc.status;
@@ -163,8 +169,10 @@ static void scan(struct copy *c,
             return;
         const Synod__V1__ReadKeysResponse *page = session_response(c->import->session);
         c->value_bytes_max = page->value_bytes_max;
+        c->index = max_u64(c->index, page->index);
         for (size_t i = 0; going(c) && i < page->n_keys; i++) {
             const Synod__V1__ConsulKey *key = page->keys[i];
+            c->index = max_u64(c->index, key->modify_index);
             visit(c, bytes_pb(key->key),
                   stored_of(bytes_pb(key->value), key->flags, key->modify_index));
         }
@@ -204,6 +212,46 @@ static void verify(struct copy *c)
                     c->compared, keyspace_rows(c->names));
 }
 
+/* Later writes get a higher index than the mark, by which another import recognizes them. */
+static void set_mark(struct copy *c)
+{
+    Synod__V1__RaiseIndexRequest request = SYNOD__V1__RAISE_INDEX_REQUEST__INIT;
+    request.index = c->import->mark =
+        min_u64((c->index / RECORD_MARK_STEP + 1) * RECORD_MARK_STEP, CONSUL_INDEX_MAX);
+    call(c, &rpc_raise_index, &request.base);
+}
+
+/* --- Identifying the source ------------------------------------------------------------------- */
+
+/* A key's index never decreases. After raise_index, this cluster's are far above the source's. */
+static void recognize(struct copy *c, const struct consul_entry *entry)
+{
+    struct evidence evidence = {.is_target = c->import->recorded &&
+                                             entry->modify_index > c->import->zxid + INDEX_BUMP};
+    struct bytes seen;
+    uint8_t index[sizeof(uint64_t)];
+    if (entry->modify_index == 0)
+        return;
+    if (keyspace_get(c->seen, entry->key, &seen) && entry->modify_index < load_u64(seen.data))
+        evidence_contradict(&evidence, "has an older version of the key %.*s", QUOTED(entry->key));
+    guard_source(c->import, &evidence);
+    store_u64(index, entry->modify_index);
+    keyspace_put(c->seen, entry->key, bytes_of(index, sizeof index));
+}
+
+/* Lists the source's keys into an empty set, after raise_index. Returns their index. */
+static uint64_t list_again(struct copy *c, struct keyspace *names, struct evidence *evidence)
+{
+    struct row row;
+    uint64_t index = source_list(&c->source, names);
+    evidence->is_target = index > c->import->zxid + INDEX_BUMP;
+    for (bool more = keyspace_at(c->names, 0, &row); more; more = keyspace_next(&row)) {
+        evidence->held++;
+        evidence->confirmed += keyspace_get(names, row.key, &(struct bytes){0});
+    }
+    return index;
+}
+
 /* --- Rounds ----------------------------------------------------------------------------------- */
 
 /* Deletions come first, because they free space. */
@@ -226,7 +274,8 @@ static void delete_unlisted(struct copy *c)
 
 static void copy_entry(struct copy *c, const struct consul_entry *entry)
 {
-    if (entry->modify_index == 0) {
+    recognize(c, entry);
+    if (entry->modify_index == 0 || !going(c)) {
         c->missed = entry->key;
         return;
     }
@@ -277,21 +326,21 @@ static bool run_round(struct copy *c)
     raise_index(c);
     delete_unlisted(c);
     read_listed(c, copy_entry);
-    uint64_t index = source_list(&c->source, names);
+    struct evidence evidence = {0};
+    uint64_t index = list_again(c, names, &evidence);
     bool still = index == import->zxid && keyspace_rows(names) == keyspace_rows(c->names);
-    if (index > import->zxid + INDEX_BUMP) /* raise_index has reached it */
+    if (c->complete && c->source.filtered)
         import_fail(import, EXIT_CODE_FAILED,
-                    "%s is a member of this cluster: set --endpoints to the new cluster",
-                    c->source.name);
+                    "the source's keys became hidden during the import: check the source and the "
+                    "token");
+    guard_source(import, &evidence);
     if (still && c->missed.size > 0)
         import_fail(import, EXIT_CODE_FAILED, UNREADABLE, QUOTED(c->missed));
-    if (keyspace_rows(names) == 0 || (c->complete && c->source.filtered))
-        import_fail(import, EXIT_CODE_FAILED,
-                    "the source's keys disappeared or became hidden during the import: check the "
-                    "source and the token");
     keyspace_free(c->names);
     c->names = names;
     import->zxid = index;
+    if (evidence.confirmed < evidence.held) /* before the next round deletes keys */
+        read_listed(c, recognize);
     return still;
 }
 
@@ -332,7 +381,7 @@ static void check_names(struct copy *c)
 static void check_entry(struct copy *c, const struct consul_entry *entry)
 {
     struct import *import = c->import;
-    uint64_t index;
+    uint64_t index = 0;
     if (entry->modify_index == 0) {
         /* JSON shows invalid UTF-8 as U+FFFD. Such a name is real only if it can be read. */
         if (contains(entry->key, "\xef\xbf\xbd"))
@@ -349,15 +398,19 @@ static void check_entry(struct copy *c, const struct consul_entry *entry)
         c->largest = entry->key;
     }
     c->largest_value = (size_t)max_u64(c->largest_value, entry->value.size);
+    recognize(c, entry);
+    struct stored wanted = stored_of(entry->value, entry->flags, 0);
+    bool same = holds(c, entry->key, &wanted, &index);
+    c->lacks_keys |= index == 0;
+    c->same_index += same && index == entry->modify_index;
+    c->overtaken |= index != 0 && index <= entry->modify_index;
+    c->evidence.newer += !same && index > import->earlier.mark;
     if (!import->check.compares)
         return;
-    struct stored wanted = stored_of(entry->value, entry->flags, 0);
-    if (!keyspace_get(c->stored, entry->key, &(struct bytes){0}))
-        check_difference(import, entry->key, "is missing in this cluster");
-    else if (!holds(c, entry->key, &wanted, &index))
-        check_difference(import, entry->key, "has a different value or flags");
-    else
-        c->same_index += index == entry->modify_index;
+    if (!same)
+        check_difference(import, entry->key,
+                         index == 0 ? "is missing in this cluster"
+                                    : "has a different value or flags");
     check_compared(import);
 }
 
@@ -377,32 +430,57 @@ static void check_missed(struct copy *c)
 static void check_existing(struct copy *c)
 {
     struct import *import = c->import;
+    struct evidence *evidence = &c->evidence;
     struct row row;
-    bool more = keyspace_at(c->stored, 0, &row);
-    if (more && !import->check.only && !options_bool(import->options, "replace")) {
-        check_finding(import, FINDING_PROBLEM, "not_empty",
-                      "this cluster already has Consul keys%s, such as %.*s: add --replace to make "
-                      "them equal to the source's, which deletes those that the source lacks",
-                      c->source.prefix.size > 0 ? " under the prefix" : "", QUOTED(row.key));
-        return;
-    }
-    for (; more; more = keyspace_next(&row)) {
-        if (keyspace_get(c->names, row.key, &(struct bytes){0}))
-            continue;
-        if (import->check.compares) {
+    bool reported = !import->replaces;
+    for (bool more = keyspace_at(c->stored, 0, &row); more; more = keyspace_next(&row)) {
+        struct stored stored;
+        memcpy(&stored, row.value.data, sizeof stored);
+        bool listed = keyspace_get(c->names, row.key, &(struct bytes){0});
+        bool newer = stored.modify_index > import->earlier.mark;
+        evidence->held += !newer || listed;
+        evidence->confirmed += listed;
+        evidence->newer += newer && !listed;
+        if (!listed && import->check.compares) {
             check_difference(import, row.key,
                              c->complete ? "is only in this cluster"
                                          : "is only in this cluster, or hidden at the source");
             check_compared(import);
-        } else if (!c->complete) {
+        } else if (!listed && !c->complete && !reported) {
+            reported = true;
             check_finding(import, FINDING_PROBLEM, "hidden_keys",
-                          "--replace would delete the key %.*s, which the source's ACLs may only "
+                          "the import would delete the key %.*s, which the source's ACLs may only "
                           "be hiding: use a management token, a --prefix without that key, or "
                           "delete it yourself",
                           QUOTED(row.key));
-            return;
         }
     }
+}
+
+/* The cluster does not keep the source's indexes, so an earlier run is recognized by names alone.
+ * An import leaves higher indexes than the source's. Without that sign, a run raises them to see
+ * whether the source follows. */
+static void check_source(struct copy *c)
+{
+    struct import *import = c->import;
+    struct evidence *evidence = &c->evidence;
+    evidence->filled = keyspace_rows(c->stored) > 0;
+    evidence->changed = evidence->newer > 0 ||
+                        (c->lacks_keys && c->index > 0 && c->index - 1 > import->earlier.mark);
+    if (import->earlier.resumes && !options_bool(import->options, "replace") &&
+        2 * evidence->confirmed < evidence->held)
+        evidence_contradict(evidence, "lacks most of the keys that were copied");
+    if (import->check.only || !import->replaces || import->check.problems > 0) {
+        evidence->is_target = 2 * c->same_index > import->read;
+    } else if (c->overtaken) {
+        struct keyspace *names = keyspace_new(cli_mem());
+        struct evidence probe = {0};
+        raise_index(c);
+        (void)list_again(c, names, &probe);
+        evidence->is_target = probe.is_target;
+        keyspace_free(names);
+    }
+    guard_start(import, evidence);
 }
 
 static void check_access(struct copy *c)
@@ -449,6 +527,7 @@ static bool check_all(struct copy *c)
     struct import *import = c->import;
     struct source *source = &c->source;
     check_target_login(import);
+    record_load(import);
     import->zxid = source_list(source, c->names);
     c->complete = !going(c) || source_shows_all(source);
     if (keyspace_rows(c->names) == 0 && import->check.problems == 0)
@@ -465,10 +544,6 @@ static bool check_all(struct copy *c)
     if (c->missed.size > 0)
         check_missed(c);
     check_existing(c);
-    if (c->same_index > 0 && c->same_index == import->check.compared) /* an import raises them */
-        check_finding(import, FINDING_PROBLEM, "same_cluster",
-                      "%s is a member of this cluster, or of a copy of it: name the old cluster",
-                      source->name);
     check_names(c);
     check_fits(import, import->check.compares ? 0 : c->bytes, c->largest_bytes, c->largest);
     if (c->value_bytes_max > 0 && c->largest_value > c->value_bytes_max)
@@ -480,7 +555,7 @@ static bool check_all(struct copy *c)
     source_check_leftovers(source);
     if (import->check.only) /* an import reports the locks of its last round */
         check_locks(import);
-    record_check(import);
+    check_source(c);
     return check_conclude(import);
 }
 
@@ -499,8 +574,9 @@ static void run(struct copy *c)
         import_report(import, "copying", "The source has changed. Reading it again.\n");
     }
     verify(c);
-    if (!going(c) && !import->superseded)
-        fputs("The import is incomplete. To finish it, run it again with --replace.\n", stderr);
+    set_mark(c);
+    if (!going(c) && !import->superseded && !import->refused)
+        fputs("The import is incomplete. To finish it, run it again.\n", stderr);
     check_locks(import);
 }
 
@@ -511,10 +587,12 @@ void import_consul(struct import *import, const char *url)
         return;
     c.names = keyspace_new(cli_mem());
     c.stored = keyspace_new(cli_mem());
+    c.seen = keyspace_new(cli_mem());
     arena_init(&c.entries, cli_mem());
     run(&c);
     arena_release(&c.entries);
     keyspace_free(c.stored);
+    keyspace_free(c.seen);
     keyspace_free(c.names);
     source_release(&c.source);
 }

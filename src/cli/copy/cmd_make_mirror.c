@@ -5,11 +5,10 @@
  * Invariant: one transaction is in flight at a time, and an unknown outcome ends the mirror. After
  * a retry, the first attempt could still be applied later, on top of newer changes.
  */
-#include "cli/keys/keys.h"
+#include "cli/copy/copier.h"
 
 #define TXN_OPS_MAX 128                     /* the members' default limit */
 #define TXN_BYTES_MAX ((size_t)1024 * 1024) /* well within their default limit */
-#define PROBE_TTL_S 600
 
 static const struct option flags[] = {
     {"prefix", OPTION_STRING, .group = "Mirror", .hint = "KEY",
@@ -39,7 +38,8 @@ static const struct options_spec spec = {
         "and those of one revision atomically (up to 128 keys or 1 MiB). Revisions, leases and\n"
         "users are not copied. Keys that exist only at the destination are kept.\n"
         "Runs until Ctrl-C or until a write fails, and then prints the --rev to resume from.\n"
-        "Once it has started, it waits for a source that becomes unreachable.\n" SESSION_EXIT_HELP,
+        "Once it has started, it waits for a source that becomes unreachable. It stops if the\n"
+        "source was restored or replaced, or has not reached --rev.\n" SESSION_EXIT_HELP,
     .examples = "  synod make-mirror 10.1.0.1:2379,10.1.0.2:2379,10.1.0.3:2379\n"
                 "  synod make-mirror 10.1.0.1:2379 --prefix config/ --dest-prefix dublin/config/\n",
     .arguments_min = 1,
@@ -50,10 +50,10 @@ static const struct options_spec spec = {
 struct mirror {
     struct session *source;
     struct session destination;
-    struct range range;
+    struct import import; /* code: of the first call that failed; nothing is written after it */
+    struct copier copier;
     const char *prefix;     /* of the keys at the source, */
     const char *prefix_new; /* and what takes its place */
-    enum exit_code code;    /* of the first call that failed; nothing is written after it */
     uint64_t written;       /* puts and deletions */
     struct arena arena;     /* holds the transaction that is being built: */
     Etcdserverpb__RequestOp *operations[TXN_OPS_MAX];
@@ -68,9 +68,9 @@ static void mirror_commit(struct mirror *mirror)
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
     txn.success = mirror->operations;
     txn.n_success = mirror->count;
-    if (mirror->code == EXIT_CODE_OK && mirror->count > 0)
-        mirror->code = session_call(&mirror->destination, &rpc_txn, &txn.base);
-    if (mirror->code == EXIT_CODE_OK)
+    if (mirror->import.code == EXIT_CODE_OK && mirror->count > 0)
+        mirror->import.code = session_call(&mirror->destination, &rpc_txn, &txn.base);
+    if (mirror->import.code == EXIT_CODE_OK)
         mirror->written += mirror->count;
     mirror->count = 0;
     mirror->bytes = 0;
@@ -114,9 +114,8 @@ static void mirror_add(struct mirror *mirror, const Mvccpb__KeyValue *pair, bool
 /* Copies all keys, page by page; returns the revision at which they were read. */
 static int64_t mirror_copy(struct mirror *mirror)
 {
-    struct pages pages = pages_of(mirror->source, &mirror->range, 0, &mirror->code);
-    pages.of_source = true;
-    for (const Mvccpb__KeyValue *pair; (pair = pages_next(&pages)) != NULL;)
+    struct pages pages = copier_pages(&mirror->copier, mirror->source, 0);
+    for (const Mvccpb__KeyValue *pair; (pair = copier_next(&mirror->copier, &pages)) != NULL;)
         mirror_add(mirror, pair, false);
     mirror_commit(mirror);
     pages_release(&pages);
@@ -131,7 +130,7 @@ static bool on_events(void *owner, const struct synod_pair *events, size_t count
         mirror_add(mirror, &kv, events[i].deleted);
     }
     mirror_commit(mirror);
-    return mirror->code == EXIT_CODE_OK;
+    return mirror->import.code == EXIT_CODE_OK;
 }
 
 /* --- The command ------------------------------------------------------------------------------*/
@@ -150,61 +149,25 @@ static void mirror_report(const struct mirror *mirror, const char *what_next, in
     fflush(stdout);
 }
 
-/* Separate clusters with the same names, peer URLs and token have the same ID. To tell them apart,
- * this grants a lease at the destination and looks for it at the source. That makes no revision. */
-static enum exit_code mirror_probe(struct mirror *mirror, bool *ret_same)
-{
-    Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
-    Etcdserverpb__RangeRequest barrier = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    Etcdserverpb__LeaseTimeToLiveRequest query = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-    Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
-    uint64_t random = uv_hrtime();
-    (void)uv_random(NULL, NULL, &random, sizeof random, 0, NULL);
-    /* IDs that such clusters choose themselves may coincide too. */
-    grant.id = query.id = revoke.id = (int64_t)(random >> 2 | 1);
-    grant.ttl = PROBE_TTL_S;
-    barrier.key = mirror->range.key;
-    barrier.count_only = true;
-    enum exit_code code = session_call(&mirror->destination, &rpc_lease_grant, &grant.base);
-    if (code != EXIT_CODE_OK)
-        return code;
-    code = session_call(mirror->source, &rpc_range, &barrier.base);
-    if (code == EXIT_CODE_OK)
-        code = session_call(mirror->source, &rpc_lease_time_to_live, &query.base);
-    const Etcdserverpb__LeaseTimeToLiveResponse *lease = session_response(mirror->source);
-    *ret_same = code == EXIT_CODE_OK && lease->grantedttl > 0;
-    (void)session_try(&mirror->destination, &rpc_lease_revoke, &revoke.base); /* or it expires */
-    return code;
-}
-
-/* Within one cluster, a mirror that writes where it reads would copy its own copies for ever. */
-static enum exit_code mirror_check(struct mirror *mirror, const struct options *options)
-{
-    bool same;
-    enum exit_code code = copying_same_cluster(mirror->source, &mirror->destination, &same);
-    size_t shorter = strnlen(mirror->prefix, strlen(mirror->prefix_new));
-    if (!same || memcmp(mirror->prefix, mirror->prefix_new, shorter) != 0)
-        return code;
-    code = mirror_probe(mirror, &same);
-    if (code == EXIT_CODE_OK && same)
-        return usage_error(options, "source and destination are the same cluster, so --prefix "
-                                    "and --dest-prefix must not overlap");
-    return code;
-}
-
 static enum exit_code mirror_run(struct mirror *mirror, const struct options *options)
 {
+    struct copier *c = &mirror->copier;
     struct synod_watch_options from = {.revision = options_number(options, "rev")};
-    mirror->code = mirror_check(mirror, options);
+    size_t shorter = strnlen(mirror->prefix, strlen(mirror->prefix_new));
+    /* Within one cluster, a mirror that writes where it reads would copy its copies for ever. */
+    c->identity.probes = c->identity.suspects =
+        memcmp(mirror->prefix, mirror->prefix_new, shorter) == 0;
+    c->identity.revision = from.revision - 1;
+    copier_identify(c);
     if (from.revision == 0)
         from.revision = mirror_copy(mirror) + 1;
-    if (mirror->code != EXIT_CODE_OK)
-        return mirror->code;
+    if (mirror->import.code != EXIT_CODE_OK)
+        return mirror->import.code;
     mirror_report(mirror, "following the changes from revision", from.revision);
-    enum exit_code code =
-        watcher_run_source(mirror->source, &mirror->range, &from, on_events, mirror);
-    mirror_report(mirror, "resume with --rev", from.revision);
-    return code != EXIT_CODE_OK ? code : mirror->code;
+    enum exit_code code = copier_watch(c, &from, on_events, mirror);
+    if (!mirror->import.refused && mirror->source->rpc.status.error != ERROR_COMPACTED)
+        mirror_report(mirror, "resume with --rev", from.revision);
+    return code != EXIT_CODE_OK ? code : mirror->import.code;
 }
 
 static enum exit_code make_mirror(struct session *source, const struct options *options)
@@ -216,15 +179,18 @@ static enum exit_code make_mirror(struct session *source, const struct options *
         return usage_error(options, "--dest-prefix cannot be combined with --no-dest-prefix");
     mirror.prefix_new =
         replaced || dropped ? options_string(options, "dest-prefix") : mirror.prefix;
-    enum exit_code code = range_of_prefix(options, mirror.prefix, &mirror.range);
+    enum exit_code code = range_of_prefix(options, mirror.prefix, &mirror.copier.range);
     if (code == EXIT_CODE_OK)
         code = copying_open(&mirror.destination, options, "dest", "make-mirror: the destination");
     if (code != EXIT_CODE_OK)
         return code;
-    copying_any_size(source);
+    mirror.import =
+        (struct import){.session = &mirror.destination, .options = options, .etcd = true};
+    copier_init(&mirror.copier, &mirror.import, source, mirror.prefix);
     arena_init(&mirror.arena, cli_mem());
     code = mirror_run(&mirror, options);
     arena_release(&mirror.arena);
+    copier_release(&mirror.copier);
     session_release(&mirror.destination);
     return code;
 }
