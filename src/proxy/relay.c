@@ -127,7 +127,9 @@ static void relay_resume(struct relay *relay)
         upstream_streams_full(route_upstream(route)))
         problem = "too many streams: raise --max-concurrent-streams on the members";
     bool no_member = relay->refusal == REFUSAL_NONE && !upstream_healthy(route_upstream(route));
-    if (moved && streaming)
+    if (moved && streaming && relay->call->pending != NULL && now < relay->deadline_ms)
+        relay_wait(relay); /* a failure would drop the output that tells a watch where to resume */
+    else if (moved && streaming)
         relay_fail(relay, "the keys have moved to another cluster", "call again");
     else if (!moved && ready && relay->refusal == REFUSAL_PREFIX_MOVED)
         call_fail_text(relay->call, GRPC_FAILED_PRECONDITION,

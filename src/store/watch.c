@@ -95,6 +95,11 @@ bool watch_synced(const struct store *store, const struct watcher *watcher)
     return !store->vacant && !watcher->ready && watcher->next <= store->revision;
 }
 
+int64_t watch_reached(const struct store *store, const struct watcher *watcher)
+{
+    return watcher->ready ? watcher->next - 1 : store->revision;
+}
+
 uint64_t watch_count(const struct store *store)
 {
     return store->watches.singles + store->watches.ranges;

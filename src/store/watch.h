@@ -85,6 +85,8 @@ void watch_pass(struct watcher *watcher, int64_t revision);
 void watch_skip(struct watcher *watcher);
 /* Whether the watcher's start revision is reached, and it has received all events so far. */
 bool watch_synced(const struct store *store, const struct watcher *watcher);
+/* The latest revision up to which the watcher has received all events. */
+int64_t watch_reached(const struct store *store, const struct watcher *watcher);
 uint64_t watch_count(const struct store *store);
 /* After a snapshot is installed: moves every watcher to `to`, a later state of the same history.
  * Each resumes at its position, and becomes ready if `to` has later revisions. */

@@ -8,6 +8,7 @@
  * unsent. */
 #include "front/etcd/handler.h"
 
+#include "service/shard/command.h"
 #include "store/reader.h"
 
 #define BATCH_REVISIONS 1000U
@@ -51,6 +52,7 @@ struct watch {
     struct id_node id;
     struct list ready;
     struct watch_stream *stream;
+    int64_t told; /* the revision of its last event, or else the one before its start */
     bool fragment;
     bool previous;
     bool progress_notify;
@@ -87,6 +89,7 @@ struct notice {
     const char *reason;  /* why it is cancelled */
     enum refusal denied; /* or the refusal of access to its keys */
     int64_t compacted;   /* or the compacted revision that overtook it */
+    int64_t revision;    /* of the header; 0: the current one */
 };
 
 static void notify(struct call *call, struct notice notice)
@@ -106,7 +109,9 @@ static void notify(struct call *call, struct notice notice)
         response.cancel_reason = (char *)(uintptr_t)notice.reason;
     }
     /* After a compaction the header's revision is 0, as in etcd. */
-    send_at(call, &response.base, notice.compacted != 0 ? 0 : revision_now(call));
+    if (notice.revision == 0 && notice.compacted == 0)
+        notice.revision = revision_now(call);
+    send_at(call, &response.base, notice.revision);
 }
 
 static void send_encoded(struct watch *watch, int64_t revision, struct bytes events, bool more)
@@ -148,6 +153,7 @@ static void send_events(struct watch *watch, const struct watch_batch *batch)
         send_encoded(watch, batch->revision, watch_events_encoded(events, from, to),
                      to < events->count);
     }
+    watch->told = batch->events[batch->count - 1].kv.mod_revision;
     watch->quiet = false;
 }
 
@@ -236,6 +242,7 @@ static void large_write(struct call *call, struct watch_large *large,
     if (events == NULL)
         return;
     struct bytes encoded = watch_events_encoded(events, 0, events->count);
+    large->watch->told = large->position.revision;
     if (large->watch->fragment) {
         large->size += encoded.size;
         if (encoded.size > 0 || (large->position.done && large->size > 0))
@@ -345,6 +352,28 @@ static bool watch_current(struct watch *watch)
            watch_fence(watch) == REFUSAL_NONE;
 }
 
+/* A proxy's stream ends as a whole when its prefix has moved, once each watch has been told how far
+ * it has come. */
+static bool stream_has_moved(const struct watch_stream *stream)
+{
+    return call_fence_scope(stream->call, false) == REFUSAL_PREFIX_MOVED;
+}
+
+/* Tells the client where to resume in the cluster that has the keys now. Its last event may be long
+ * compacted. Older Go clients resume at the notified revision instead of after it, so the revision
+ * of an event is never notified: they would get that event twice. */
+static void watch_hand_over(struct watch *watch)
+{
+    struct call *call = watch->stream->call;
+    struct key_range range = watch_range(watcher_of(watch));
+    int64_t reached = watch_reached(front_store(call->front), watcher_of(watch));
+    int64_t shared =
+        shard_last_shared(front_machine(call->front), &range, buffer_bytes(&call->stream.scope));
+    int64_t revision = reached < shared ? reached : shared;
+    if (revision > watch->told)
+        notify(call, (struct notice){watch->id.id, .revision = revision});
+}
+
 /* Sends the next batch of one watch. Returns the work done, in pulls. */
 static uint32_t watch_pull(struct watch *watch)
 {
@@ -354,10 +383,17 @@ static uint32_t watch_pull(struct watch *watch)
     struct key_range range = watch_range(watcher_of(watch));
     enum refusal refusal = access_range_still(stream->call, &range);
     watch_dequeue(watch);
+    if (stream_has_moved(stream)) {
+        watch_hand_over(watch);
+        watch_drop(watch);
+        return 1;
+    }
     if (!call_passes(stream->call, call_fence_scope(stream->call, false)))
-        return 1; /* the client of a proxy resumes its watches in the other cluster */
+        return 1;
     if (refusal == REFUSAL_NONE)
         refusal = watch_fence(watch);
+    if (refusal == REFUSAL_PREFIX_MOVED && watch->progress_notify)
+        watch_hand_over(watch); /* libsynod follows the move */
     if (refusal != REFUSAL_NONE) {
         notify(stream->call, (struct notice){watch->id.id, .cancelled = true, .denied = refusal});
         watch_drop(watch);
@@ -468,6 +504,13 @@ static bool stream_pull(struct watch_stream *stream)
     return true;
 }
 
+/* A failure drops held output, so it waits until the last notification has left. */
+static void stream_end_moved(struct watch_stream *stream)
+{
+    if (stream->call->pending == NULL)
+        call_refuse(stream->call, REFUSAL_PREFIX_MOVED);
+}
+
 /* Events go first, because the notifications of one tick can fill many windows. */
 static void call_watch_woken(struct call *call)
 {
@@ -479,6 +522,8 @@ static void call_watch_woken(struct call *call)
     bool pulled = stream_pull(stream);
     if (pulled && !list_empty(&stream->ready))
         call_wake(call);
+    else if (stream->watches.count == 0 && stream_has_moved(stream))
+        stream_end_moved(stream);
     else if (pulled && stream->progress_asked && !call->finished && await_notice(call))
         stream_answer_progress(stream);
     stream_notify_due(stream);
@@ -611,6 +656,7 @@ static void watch_create(struct watch_stream *stream,
     const struct watch watch = {
         .id.id = stream_take_id(stream, request->watch_id),
         .stream = stream,
+        .told = request->start_revision > 0 ? request->start_revision - 1 : 0,
         .fragment = request->fragment,
         .previous = request->prev_kv,
         .progress_notify = request->progress_notify,
@@ -685,7 +731,8 @@ static void call_watch_half_closed(struct call *call)
 static void call_watch_fenced(struct call *call)
 {
     struct watch_stream *stream = stream_in(call);
-    if (stream->large.watch == NULL && !call_passes(call, call_fence_scope(call, false)))
+    if (stream->large.watch == NULL && !stream_has_moved(stream) &&
+        !call_passes(call, call_fence_scope(call, false)))
         return;
     for (struct id_node *at = NULL; (at = id_tree_next(&stream->watches, at)) != NULL;) {
         if (list_empty(&watch_of(at)->ready) && watch_fence(watch_of(at)) != REFUSAL_NONE)

@@ -251,7 +251,13 @@ void call_message(struct call *call, struct bytes message)
         return;
     /* An early call is admitted after its read, when the users and the fence are known. */
     early = early || access_token_is_ahead(call);
-    if (!early && !call_passes(call, call_admitted(call)))
+    enum refusal refusal = early ? REFUSAL_NONE : call_admitted(call);
+    if (refusal == REFUSAL_PREFIX_MOVED && call->state != NULL &&
+        call_method(call)->fenced != NULL) {
+        call_method(call)->fenced(call); /* it ends the call, and may have more to send first */
+        return;
+    }
+    if (!call_passes(call, refusal))
         return;
     if (method_lasts(call_method(call)) && list_empty(&call->lasting))
         list_push(&call->front->lasting, &call->lasting);

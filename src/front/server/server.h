@@ -103,7 +103,7 @@ struct method {
     /* The client has answered call_ping. */
     void (*alive)(struct call *call);
     /* The fence has changed during a lasting call that has a state. Without this handler, the call
-     * fails if its scope has moved. */
+     * fails if its scope has moved. It also runs in place of a message that arrives after that. */
     void (*fenced)(struct call *call);
     const char *old_route; /* a second path, used by older clients */
 

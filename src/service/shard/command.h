@@ -116,6 +116,10 @@ bool shard_move_covering(const struct machine *machine, struct bytes prefix,
                          struct shard *ret_move);
 /* The source's records, in the order of their prefixes. */
 bool shard_move_at(const struct machine *machine, uint32_t index, struct shard *ret_move);
+/* The last revision of the history that this cluster shares with the owner of the moved keys that
+ * the range or the scope touches. Both clusters use later ones. INT64_MAX: none has moved. */
+int64_t shard_last_shared(const struct machine *machine, const struct key_range *range,
+                          struct bytes scope);
 /* Does the source give this lease to the prefix's target? It renews none of these after COMMIT. */
 bool shard_lease_moves(const struct machine *machine, int64_t lease, struct bytes prefix);
 /* The keys that begin with a valid prefix. The range may point into the second argument. */

@@ -72,6 +72,19 @@ enum refusal shard_fence(const struct machine *machine, const struct touch *touc
     return refusal;
 }
 
+int64_t shard_last_shared(const struct machine *machine, const struct key_range *range,
+                          struct bytes scope)
+{
+    struct shard move;
+    int64_t last = INT64_MAX;
+    for (uint32_t i = 0; shard_move_at(machine, i, &move); i++) {
+        if (move.phase != SHARD_FROZEN && move.revision < last &&
+            (range_overlaps(range, move.prefix) || bytes_begin(scope, move.prefix)))
+            last = move.revision;
+    }
+    return last;
+}
+
 bool shard_lease_moves(const struct machine *machine, int64_t lease, struct bytes prefix)
 {
     struct bytes key;
