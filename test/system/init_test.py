@@ -255,6 +255,89 @@ def company_cas(o):
         check(f"an unfit CA is named: {name}", said in error and (o.home / name / "m1/server.crt").exists() == (code == 0), error)
 
 
+def like(o):
+    check, usage = o.check, "keyUsage=critical,keyCertSign"
+    root, issuing = make_ca(o, "group", usage), make_ca(o, "team", usage, issuer="group")
+    first, second = o.describe("first", """members: {m1: 10.0.0.1}
+client-port: 3379
+client-certificates: true
+load-balancer: [first.test]
+archive: s3://backups/first
+archive-host: 10.0.0.9
+users:
+  app: {readwrite: [app/, 'a "b", é'], read: [""], write: [logs/], roles: [audit]}
+  me@corp: {}
+settings:
+  max-txn-ops: 500
+  client-cert-allowed-cn: [app, root]
+  auth-token: jwt,sign-method=HS256,priv-key=/etc/synod/jwt.key
+  peer-cert-allowed-hostname: 10.0.0.1
+  listen-redis-urls: rediss://10.0.0.1:6379
+"""), o.home / "second"
+    (first / "secrets").mkdir()
+    (first / "secrets/client-ca.crt").write_text(root + issuing)
+    shutil.copy(o.home / "team.key", first / "secrets/client-ca.key")
+    o.init("first")
+    (first / "m1/client-ca.crt").write_text(root + issuing)
+    (first / "bootstrapped").touch()
+    before = contents(first)
+    done = o.init("second", "--like", "first/", "m1=10.0.1.1", "m2=10.0.1.2")
+    check.equal("--like leaves the other directory alone", differing(before, first), set())
+    check.equal("it shares the client CA and the logins, and no other secret",
+                {name for name, data in contents(second / "secrets").items() if before.get(f"secrets/{name}") == data},
+                {".gitignore", "client-ca.crt", "client-ca.key",
+                 *(f"{user}.{kind}" for user in ("root", "app", "me@corp") for kind in ("password", "crt", "key"))})
+    check("which stay private", not any(path.stat().st_mode & 0o77 for path in (second / "secrets").iterdir()))
+    check.equal("members trust the same CAs", (second / "m2/client-ca.crt").read_text(), root + issuing)
+    text = (second / "cluster.yaml").read_text()
+    check("users keep their permissions",
+          '  app: {read: [""], write: ["logs/"], readwrite: ["app/", "a \\"b\\", é"], roles: ["audit"]}\n  "me@corp": {}\n' in text, text)
+    check("nothing names the other cluster", "first" not in text and "10.0.0." not in text, text)
+    old, new = (variables(folder / "m1/synod.default") for folder in (first, second))
+    check.equal("only these settings differ", {name[5:] for name in old.keys() | new.keys() if old.get(name) != new.get(name)}, {
+        "LISTEN_CLIENT_URLS", "ADVERTISE_CLIENT_URLS", "LISTEN_PEER_URLS", "INITIAL_ADVERTISE_PEER_URLS", "LISTEN_METRICS_URLS",
+        "INITIAL_CLUSTER", "INITIAL_CLUSTER_TOKEN", "SETTINGS_STAMP", "EXPECT_ARCHIVER", "AUTH_TOKEN", "PEER_CERT_ALLOWED_HOSTNAME",
+        "LISTEN_REDIS_URLS"})
+    check.equal("it names the settings that it leaves out", re.findall(r"(\S+) was not copied", done.stderr),
+                ["auth-token", "peer-cert-allowed-hostname", "listen-redis-urls"])
+    check("and the missing archive, and the next steps",
+          "--archive" in done.stderr and "--bootstrap" in done.stdout and "Keep a copy" in done.stdout, done)
+    made = contents(second)
+    check("a second --like is refused", "leave out --like" in o.init("second", "--like=first", "m1=10.0.1.1", code=2).stderr)
+    o.init("second")
+    check.equal("that remedy changes nothing", differing(made, second), set())
+    o.init("third", "--like=first", "m1=a", "--archive=s3://backups/third")
+    check("an archive gets its own key and password", all(
+        (o.home / "third" / name).read_bytes() != before[name] for name in ("secrets/archive.key", "secrets/archiver.password")))
+    like_mistakes(o, first)
+
+
+def like_mistakes(o, first):
+    def refused(said, *arguments, code=2):
+        before = contents(first)
+        error = o.init(*arguments, code=code).stderr
+        o.check(f"refused: {arguments}: {said}", said in error and not (o.home / "new").exists() and not differing(before, first), error)
+    o.describe("unused", ONE)
+    for other in "nowhere", "", "first/m1", "first/cluster.yaml", "unused":
+        refused("not a directory that synod init has written", "new", "--like", other, "m1=a")
+    refused("its own directory", "./first/", "--like=first", "m1=a")
+    refused("needs a new directory", "first/m1", "--like=first", "m1=a")
+    refused("--like OTHER m1=HOST", "new", "--like=first")
+    refused("its own hosts", "new", "--like=first", "m1=a", "m2=10.0.0.1")
+    refused("another --archive", "new", "--like=first", "m1=a", "--archive=s3://backups/first")
+    refused("another --archive-host", "new", "--like=first", "m1=a", "--archive=/srv/a", "--archive-host=10.0.0.9")
+    for name in "client-ca.key", "client-ca.crt", "root.password", "app.password":
+        path = first / "secrets" / name
+        path.rename(o.home / "away")
+        refused(f"first/secrets/{name} is missing", "new", "--like=first", "m1=a", code=1)
+        path.write_text("")
+        refused(f"first/secrets/{name}", "new", "--like=first", "m1=a", code=1)
+        (o.home / "away").rename(path)
+    for kind in "crt", "key":
+        shutil.copy(o.home / f"group.{kind}", first / f"secrets/client-ca.{kind}")
+    refused("does not match client-ca-sha256", "new", "--like=first", "m1=a", code=1)
+
+
 def replaced_cas(o):
     """The steps of tls.md. While they are installed, each host accepts those that are one step ahead or behind."""
     page = pathlib.Path(cluster.ROOT, "doc/operations/tls.md").read_text(encoding="utf-8")
@@ -342,7 +425,7 @@ def member_runs(o):
 
 def test(run):
     operator = Operator(run)
-    for part in (first_run, later_runs, new_secrets, stamps, archiver, company_cas, replaced_cas, interruptions, edits,
+    for part in (first_run, later_runs, new_secrets, stamps, archiver, company_cas, like, replaced_cas, interruptions, edits,
                  mistakes, member_runs):
         part(operator)
     operator.check.finish()

@@ -166,11 +166,12 @@ static bool is_parent(const struct ca *ca, const X509 *certificate)
     return false;
 }
 
-/* Do members verify certificates with this CA file already? *ret_pem has what they trust. */
+/* Do members verify certificates with this CA file already? *ret_pem has what they trust.
+ * Those of the cluster of --like count, because its clients must be accepted here too. */
 static bool read_in_use(struct init *init, const struct ca *ca, const char **ret_pem)
 {
     const struct description *d = &init->description;
-    *ret_pem = "";
+    *ret_pem = init->like != NULL && ca == &init->client_ca ? init->like->client_ca.trusted : "";
     for (size_t i = 0; (ca == &init->peer_ca || d->client_certificates) && i < d->members_count;
          i++) {
         const char *text;

@@ -17,6 +17,9 @@ static const struct option flags[] = {
      .help = "add an archiver that writes to s3://BUCKET/PREFIX, or to a directory on its host"},
     {"archive-host", OPTION_STRING, .hint = "HOST",
      .help = "the host that runs the archiver, for synod apply --ssh; it may be a member's"},
+    {"like", OPTION_STRING, .hint = "DIR",
+     .help = "create a second cluster with the client CA, users, passwords and settings of this "
+             "directory, such as the target of synod shard split"},
     {"renew", OPTION_BOOL,
      .help = "renew all certificates, not only those that expire within 90 days"},
     {.name = NULL},
@@ -48,7 +51,8 @@ static const struct options_spec spec = {
     .examples = "  synod init prod m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3\n"
                 "  synod init prod --archive s3://backups/prod --archive-host 10.0.0.9\n"
                 "  synod init prod m4=db4.example.com m5=2001:db8::5\n"
-                "  synod init prod --renew\n",
+                "  synod init prod --renew\n"
+                "  synod init orders --like prod m1=10.0.1.1 m2=10.0.1.2 m3=10.0.1.3\n",
     .arguments_min = 1,
     .arguments_max = -1,
     .tables = {flags},
@@ -132,16 +136,20 @@ static bool add_arguments(struct init *init, const struct options *options)
 static bool describe(struct init *init, const struct options *options)
 {
     struct description *d = &init->description;
+    if (init->like != NULL && !like_read(init))
+        return false;
     if (init_exists(init, DESCRIPTION_FILE) && !description_read(init->directory, d, &init->error))
         return false;
     if (options != NULL && !add_arguments(init, options))
         return false;
     if (d->members_count == 0)
         return text_fail(&init->error,
-                         "%s does not exist; to create it, name the members: synod init DIR "
+                         "%s does not exist; to create it, name the members: synod init DIR%s "
                          "m1=HOST m2=HOST m3=HOST",
-                         init_path(init, DESCRIPTION_FILE));
-    return settings_check(d, &init->error) && folders_check(init);
+                         init_path(init, DESCRIPTION_FILE),
+                         init->like != NULL ? " --like OTHER" : "");
+    return settings_check(d, &init->error) && folders_check(init) &&
+           (init->like == NULL || like_check(init));
 }
 
 /* Writes the description, with what it must record. It keeps its mode. */
@@ -181,15 +189,37 @@ static enum exit_code update(struct init *init, const struct options *options, i
         return EXIT_CODE_FAILED;
     if (!describe(init, options))
         return EXIT_CODE_USAGE;
+    if (init->like != NULL && !like_open_secrets(init))
+        return EXIT_CODE_FAILED;
     if (!existed && (mkdir(init->directory, 0700) != 0 || !sync_parent(init->directory))) {
         text_print(&init->error, "cannot create %s: %s", init->directory, strerror(errno));
         return EXIT_CODE_FAILED;
     }
-    bool good = (existed || lock_directory(init, ret_lock)) && secrets_open(init) && record(init) &&
-                folders_write(init);
+    bool good = (existed || lock_directory(init, ret_lock)) &&
+                (init->like == NULL || like_copy_secrets(init)) && secrets_open(init) &&
+                record(init) && folders_write(init);
     if (good)
         init_warn(init);
     return good && (options == NULL || init_report(init)) ? EXIT_CODE_OK : EXIT_CODE_FAILED;
+}
+
+static void init_open(struct init *init, const char *directory, struct text error)
+{
+    size_t size = strlen(directory);
+    while (size > 1 && directory[size - 1] == '/')
+        size--;
+    *init = (struct init){.error = error};
+    arena_init(&init->arena, mem_system());
+    arena_init(&init->description.arena, mem_system());
+    init->directory = arena_string(&init->arena, bytes_of(directory, size));
+}
+
+static void init_close(struct init *init)
+{
+    ca_close(&init->client_ca);
+    ca_close(&init->peer_ca);
+    description_release(&init->description);
+    arena_release(&init->arena);
 }
 
 /* init_update has `reminders` instead of `options`. */
@@ -197,15 +227,16 @@ static enum exit_code run_in(const char *directory, const struct options *option
                              struct text *reminders)
 {
     char error[2 * PATH_MAX];
+    char like_error[2 * PATH_MAX];
     int lock = -1;
-    size_t size = strlen(directory);
-    struct init init = {.renew = options != NULL && options_bool(options, "renew"),
-                        .error = text_of(error, sizeof error)};
-    while (size > 1 && directory[size - 1] == '/')
-        size--;
-    arena_init(&init.arena, mem_system());
-    arena_init(&init.description.arena, mem_system());
-    init.directory = arena_string(&init.arena, bytes_of(directory, size));
+    struct init init;
+    struct init like;
+    init_open(&init, directory, text_of(error, sizeof error));
+    init.renew = options != NULL && options_bool(options, "renew");
+    if (options != NULL && options_given(options, "like")) {
+        init_open(&like, options_string(options, "like"), text_of(like_error, sizeof like_error));
+        init.like = &like;
+    }
     enum exit_code code = update(&init, options, &lock);
     if (code != EXIT_CODE_OK)
         print_safely(stderr, "synod init: %s\n", error);
@@ -213,10 +244,9 @@ static enum exit_code run_in(const char *directory, const struct options *option
         init_remind(&init, reminders);
     if (lock >= 0)
         close(lock);
-    ca_close(&init.client_ca);
-    ca_close(&init.peer_ca);
-    description_release(&init.description);
-    arena_release(&init.arena);
+    if (init.like != NULL)
+        init_close(init.like);
+    init_close(&init);
     return code;
 }
 

@@ -32,6 +32,7 @@ struct init {
     const char *directory; /* as typed, without a final slash */
     const char *absolute;
     bool renew;
+    struct init *like; /* the directory of --like, which is only read; or NULL */
     struct description description;
     struct ca client_ca;
     struct ca peer_ca;
@@ -70,7 +71,7 @@ bool init_folder(struct init *init, const char *name);
 #define UNREPORTED_USERS SECRETS "/.unreported-users"
 
 /* edit.c: these change the description in memory, and keep its comments. They free its strings. */
-/* A new description with one member. */
+/* A new description with one member, and what it shares with `init->like`. */
 bool edit_create(struct init *init, const char *name, const char *host);
 bool edit_add_member(struct init *init, const char *name, const char *host);
 /* Adds a top-level key. `comment` may be NULL. */
@@ -94,6 +95,16 @@ bool certificate_for_user(struct init *init, const char *stem, const char *user)
 bool secrets_open(struct init *init);
 bool secrets_password(struct init *init, const char *user, const char **ret_password);
 const char *init_hex(struct init *init, const uint8_t *data, size_t size);
+
+/* like.c: the steps of --like, in their order. */
+/* Requires that the directory is new, and reads the other one's description. */
+bool like_read(struct init *init);
+bool like_shares_setting(const struct description *like, const struct described_value *setting);
+/* Refuses the other cluster's hosts and archive. */
+bool like_check(struct init *init);
+bool like_open_secrets(struct init *init);
+bool like_copy_secrets(struct init *init);
+void like_report(struct init *init);
 
 /* settings.c */
 /* Refuses a description that the packaged units could not run. */

@@ -187,6 +187,8 @@ bool init_report(struct init *init)
     print_safely(stdout, "%s describes %zu member%s, %zu user%s besides root, and %s archive.\n",
                  d->path, d->members_count, d->members_count == 1 ? "" : "s", d->users_count,
                  d->users_count == 1 ? "" : "s", d->archive.text != NULL ? "an" : "no");
+    if (init->like != NULL)
+        like_report(init);
     if (d->client_certificates)
         print_safely(stdout,
                      "Any certificate from the CA %s logs in as the user in its common name, "
