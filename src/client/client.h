@@ -69,6 +69,7 @@ struct synod {
     uint64_t timeout_ms;
     bool timeout_adapts; /* it is the default, which follows the distance */
     bool fail_fast;
+    bool leaves_full; /* a write that a member refuses for lack of space goes to the next one */
     bool follows;     /* moved prefixes; false: every task stays at home */
     struct pool pool; /* copies of the config */
 

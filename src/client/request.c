@@ -303,7 +303,8 @@ void task_refuse(struct synod_task *task, enum server_error error, const char *w
     refuse(task, &status);
 }
 
-/* A member that has diverged refuses a request before it submits it, so another may be asked. */
+/* A member that has diverged, or whose disk is full, refuses a request before it submits it, so
+ * another may be asked. */
 static void handle_corrupt(struct synod_task *task, const struct grpc_status *status)
 {
     struct grpc_connection *connection = &task->cluster->connection;
@@ -336,7 +337,8 @@ static void handle_error(struct synod_task *task, const struct grpc_status *stat
     } else if (is_transient(task, status) && task_now(task) + RETRY_MS < task->deadline_ms) {
         task->retry_ms = task_now(task) + RETRY_MS;
         task_retry(task);
-    } else if (status->error == ERROR_CORRUPT) {
+    } else if (status->error == ERROR_CORRUPT ||
+               (status->error == ERROR_NO_SPACE && task->client->leaves_full)) {
         handle_corrupt(task, status);
     } else if (unanswered(method, status)) {
         handle_unanswered(task, status);

@@ -49,7 +49,7 @@ class Trial:
 
     def words(self, *flags):
         text = self.copy.words.replace("SOURCE", self.source.address).replace("TARGET", self.target.member.endpoint)
-        return [*text.split(), "--timeout=60s", *flags]
+        return [*text.split(), "--timeout=20s", *flags]
 
     def once(self, *flags, stdin=subprocess.DEVNULL):
         done = subprocess.run([self.run.binary, *self.words(*self.copy.once, *flags)], env=self.run.environment(), stdin=stdin,
@@ -234,6 +234,26 @@ def slow_link(t):
     running.process.kill()
 
 
+def full_disk(t):
+    """The first endpoint is a follower that has no space left."""
+    made = t.run.cluster(3, name=f"full-{next(names)}")
+    for member in made.members:
+        os.makedirs(member.data)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=200m", "none", member.data], check=True)
+    leader = made.start().leader()
+    full = next(member for member in made.members if member is not leader)
+    with open(f"{full.data}/ballast", "wb") as ballast:
+        subprocess.run(["cat", "/dev/zero"], stdout=ballast, stderr=subprocess.DEVNULL, check=False)
+    t.source.fill("pad", 150, 100_000)
+    t.target.member.endpoint = ",".join([full.endpoint, *(member.endpoint for member in made.members if member is not full)])
+    t.expect("it leaves a member whose disk is full", "", 0, "done")
+    t.check("which has really fallen behind", "is full" in cluster.http_get(f"{leader.client_url}/status.json", 60)[1])
+    t.expect("also if that member is behind from the start", "--check --timeout=5s", 0, "passed")
+    made.stop()
+    for member in made.members:
+        subprocess.run(["umount", member.data], check=True)
+
+
 TABLE = {
     own_address: [IMPORT, LIVE, MIRROR, ZOOKEEPER, CONSUL, SPLIT],
     same_cluster_id: [IMPORT],
@@ -245,13 +265,13 @@ TABLE = {
     two_prefixes: [CONSUL],
     finished_then_rebuilt: [LIVE],
     slow_link: [IMPORT, ZOOKEEPER, CONSUL],
+    full_disk: [IMPORT, ZOOKEEPER, CONSUL],
 }
 
 
 def test(run):
     check = cluster.Checks()
     cluster.need_program("etcd")
-    foreign.prefetch(zookeeper_real.classpath, consul_programs.consul)
     for scenario, copies in TABLE.items():
         for copy in copies if run.arguments.only in (None, scenario.__name__) else []:
             cluster.say(f"{scenario.__name__}: {copy.name}")
@@ -266,4 +286,7 @@ def test(run):
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
     parser.add_argument("--only", choices=[scenario.__name__ for scenario in TABLE])
-    cluster.main(test, parser.parse_args())
+    arguments = parser.parse_args()
+    foreign.prefetch(zookeeper_real.classpath, consul_programs.consul)
+    cluster.in_namespaces("--mount")
+    cluster.main(test, arguments)

@@ -75,6 +75,7 @@ def settings(run, check, split):
     for number in range(8):
         shards.put(source.members[0].api, b"/large/%d" % number, run.random.randbytes(400_000))
     check.equal("a quota that is too small", Split(run, source, small, "/large/").findings(), (1, {"quota": "problem"}))
+    source.as_root("limit", "remove", "--prefix", "/orders/big/")
     if source.profile:
         small.as_root("user", "passwd", "root:another")
         check.equal("another password", Split(run, source, small).findings("--to-user=root:another"), (1, {"password": "problem"}))

@@ -53,7 +53,7 @@ bool check_conclude(struct import *import)
     const struct import_check *check = &import->check;
     if (!check->only && check->problems > 0)
         import_fail(import, EXIT_CODE_FAILED, "nothing was written by this run%s",
-                    check->risks == check->problems && options_flag(import->options, "live") != NULL
+                    check->risks == check->problems && !check->split
                         ? ". To accept this change of access, add --force"
                         : "");
     return import->code == EXIT_CODE_OK && !check->only;
@@ -132,7 +132,7 @@ void check_report(struct import *import)
         return;
     bool good = check->problems == 0 && check->differences == 0;
     print_counts(import, good ? "passed" : "failed");
-    if (good && !import->session->json && options_flag(import->options, "live") != NULL)
+    if (good && !import->session->json && !check->split)
         puts(check->compares
                  ? "This cluster has exactly the data that the source lets this login read."
                  : "This cluster has none of the data yet. The import can begin.");

@@ -24,6 +24,7 @@ void copier_init(struct copier *c, struct import *import, struct session *source
     (void)range_of_prefix(import->options, prefix, &c->range);
     copying_any_size(source);
     copying_any_size(import->session);
+    import->session->synod->leaves_full = true;
     buffer_init(&c->changes, cli_mem(), SIZE_MAX / 2);
     for (size_t i = 0; i < COUNT_OF(c->identity.witnesses); i++)
         buffer_init(&c->identity.witnesses[i].key, cli_mem(), SIZE_MAX / 2);

@@ -45,6 +45,11 @@ uint64_t check_free_space(struct import *import)
     return free_space(ask(import, &rpc_status));
 }
 
+static enum finding_level misfit(const struct import *import)
+{
+    return import->check.split ? FINDING_HAZARD : FINDING_PROBLEM;
+}
+
 static void check_quota(struct import *import, uint64_t bytes)
 {
     const Etcdserverpb__StatusResponse *status = ask(import, &rpc_status);
@@ -57,7 +62,7 @@ static void check_quota(struct import *import, uint64_t bytes)
     if (total <= usable / 10 * 9)
         return;
     check_finding(
-        import, (import->replaces ? bytes : total) > usable ? FINDING_PROBLEM : FINDING_WARNING,
+        import, (import->replaces ? bytes : total) > usable ? misfit(import) : FINDING_WARNING,
         "quota",
         "the data needs about %s, and %s of this cluster's quota of %s is free%s: start "
         "all members with --quota-backend-bytes %" PRIu64,
@@ -71,12 +76,12 @@ static void check_largest(struct import *import, uint64_t bytes, struct bytes na
     uint64_t advised = min_u64((bytes / REQUEST_STEP + 2) * REQUEST_STEP, REQUEST_BYTES_MAX);
     struct check_name largest = check_name(name);
     if (bytes > REQUEST_BYTES_MAX)
-        check_finding(import, FINDING_PROBLEM, "request_size",
+        check_finding(import, misfit(import), "request_size",
                       "%s needs a request of %" PRIu64 " bytes, and no member accepts more than "
                       "32 MiB: shrink or delete it at the source",
                       largest.text, bytes);
     else if (limits != NULL && bytes > limits->request_bytes)
-        check_finding(import, FINDING_PROBLEM, "request_size",
+        check_finding(import, misfit(import), "request_size",
                       "%s needs a request of %" PRIu64 " bytes, and this cluster accepts %" PRIu64
                       ": start all members with --max-request-bytes %" PRIu64,
                       largest.text, bytes, limits->request_bytes, advised);

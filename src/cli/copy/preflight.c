@@ -92,8 +92,7 @@ void preflight_sizes(struct copier *c, int64_t revision)
                       "the data needs %s before compression, and %s of this cluster's quota is "
                       "free, so it may not fit: raise --quota-backend-bytes on all members",
                       format_size(plain).text, format_size(space).text);
-    else if (plain <= space && c->moving && revision <= 1 &&
-             options_flag(c->import->options, "live") != NULL)
+    else if (plain <= space && c->moving && revision <= 1 && !c->import->check.split)
         check_history(c, space);
     check_fits(c->import, sizes.stored, sizes.request, buffer_bytes(&sizes.key));
     buffer_release(&sizes.key);

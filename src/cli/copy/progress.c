@@ -59,7 +59,7 @@ void import_explain(const struct import *import, const struct rpc_method *method
     }
     if (code != EXIT_CODE_OK && session->rpc.status.error == ERROR_NO_SPACE)
         fputs("If the quota is used up, raise --quota-backend-bytes on every member, then run "
-              "`synod alarm disarm`.\n",
+              "`synod alarm disarm`. If one member's disk is full, list the others too.\n",
               stderr);
 }
 

@@ -12,6 +12,7 @@
 struct import_check {
     bool only;     /* --check */
     bool force;    /* --force */
+    bool split;    /* it has no --force, and only warns of sizes */
     bool compares; /* the target is filled, so --check compares it with the source */
     uint64_t problems;
     uint64_t risks; /* of those, the ones that --force would pass */

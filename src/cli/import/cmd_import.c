@@ -207,6 +207,7 @@ static enum exit_code run(struct session *session, const struct options *options
         return shard_import_live(session, options);
     arena_init(&import.arena, cli_mem());
     import_tick(&import, NULL);
+    session->synod->leaves_full = true;
     if (import.etcd)
         import_etcd(&import);
     else if (consul)

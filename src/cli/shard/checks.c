@@ -149,7 +149,7 @@ void mover_check_target(struct mover *m)
         return;
     bool begun = list->own != NULL;
     bool switched = begun && list->own->phase == PHASE(ACTIVE);
-    bool whole = options_flag(m->import.options, "live") != NULL;
+    bool whole = !m->import.check.split;
     if (begun)
         check_same_move(m, list->own);
     else if (used || list->n_moves > 0)

@@ -154,6 +154,7 @@ static enum exit_code with_target(struct session *source, const struct options *
         return code;
     source->command = "shard: the source";
     mover_init(&mover, options, source, &target, prefix);
+    mover.import.check.split = true;
     mover.import.check.only = options_bool(options, "check");
     mover_identify(&mover, false);
     code =

@@ -79,7 +79,7 @@ int64_t shard_last_shared(const struct machine *machine, const struct key_range 
     int64_t last = INT64_MAX;
     for (uint32_t i = 0; shard_move_at(machine, i, &move); i++) {
         if (move.phase != SHARD_FROZEN && move.revision < last &&
-            (range_overlaps(range, move.prefix) || bytes_begin(scope, move.prefix)))
+            (fence_overlaps(range, move.prefix) || bytes_begin(scope, move.prefix)))
             last = move.revision;
     }
     return last;
