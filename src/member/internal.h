@@ -69,6 +69,7 @@ struct local_member {
 
     struct real_world *real;
     struct world_events events;
+    bool forced;              /* --force-new-cluster has removed the other members, in this start */
     struct restored imported; /* from etcd, by this start; revision 0: nothing */
     struct identity identity;
     bool fresh;                     /* this start has created it */

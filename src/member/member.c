@@ -227,12 +227,11 @@ static bool open_world(struct local_member *m)
         .log_format = c->log_format,
         .unverified_max = raise_descriptor_limit() / DESCRIPTORS_PER_UNKNOWN_PEER,
     };
-    bool forced = false;
     if (!check_setting(m, fronts_prepare(m, &world)) || !data_dir_prepare(m) ||
-        (c->force_new_cluster && !recovery_force(c->directory, &forced, &m->error)) ||
+        (c->force_new_cluster && !recovery_force(c->directory, &m->forced, &m->error)) ||
         real_world_open(&world, &m->error, &m->real) != STATUS_OK)
         return false;
-    if (forced) {
+    if (m->forced) {
         member_log(m, LOG_WARN,
                    "removed all other members permanently; remove --force-new-cluster before the "
                    "next start, and add new members",
@@ -244,6 +243,14 @@ static bool open_world(struct local_member *m)
     if (!data_dir_check(m))
         return false;
     return tls_open(m);
+}
+
+static void warn_of_referrals(const struct local_member *m)
+{
+    char warning[SHARD_REFERRALS_SIZE];
+    shard_referrals(replica_machine(m->replica), warning);
+    if (warning[0] != '\0')
+        member_log(m, LOG_WARN, warning, "");
 }
 
 static bool open_replica(struct local_member *m)
@@ -294,6 +301,8 @@ static bool open_replica(struct local_member *m)
     real_world_set_self(m->real, identity_link(&m->identity), m->identity.self);
     if (replica_open(&config, &m->error, &m->replica) != STATUS_OK)
         return false;
+    if (m->forced || m->imported.revision > 0)
+        warn_of_referrals(m);
     replica_use_packer(m->replica, mem_system_packer());
     local_parts_open(m->replica,
                      &(struct local_config){.wait_bytes = m->input_bytes / 4,

@@ -7,6 +7,7 @@
 #include "journal/format.h"
 #include "member/member.h"
 #include "replica/identity.h"
+#include "service/shard/command.h"
 
 /* --- Restore ---------------------------------------------------------------------------------- */
 
@@ -28,6 +29,7 @@ struct restored {
     uint64_t consul_tokens;
     bool compressed;
     bool has_root;
+    char referrals[SHARD_REFERRALS_SIZE]; /* see shard_referrals */
 };
 
 /* Creates a member in a missing or empty directory, and sets the identity's generation. Members
@@ -64,6 +66,7 @@ struct recovery_report {
     bool salvaged;          /* this describes the intact part of damaged files */
     uint64_t slot_seen;     /* the last entry that such files mention; 0: none were read */
     const char *kept;       /* the subdirectory that will keep them; empty: there are none */
+    char referrals[SHARD_REFERRALS_SIZE]; /* see shard_referrals */
 };
 
 /* Locks the directory and reads the member's state, or the intact part of its damaged files if that

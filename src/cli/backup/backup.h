@@ -84,4 +84,7 @@ const char *unwrap_backup(const char *path, struct bytes *bytes, void **ret_memo
 bool backup_file_open(const char *path, bool unchecked, struct database *ret_database,
                       struct text *error);
 
+/* The warnings of a restore or a recovery about moved prefixes. See shard_referrals. */
+void warn_of_shards(const char *referrals);
+
 #endif

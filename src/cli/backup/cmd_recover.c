@@ -1,6 +1,5 @@
 /* synod recover: shows what may be lost, asks, and makes one member a cluster of its own. */
 #include "cli/backup/backup.h"
-#include "service/shard/command.h"
 
 static const struct option flags[] = {
     {"force", OPTION_BOOL, .group = "Flags", .help = "do not ask for confirmation"},
@@ -79,6 +78,13 @@ static void describe_users(const struct recovery_report *report)
     printf(".\n          Check synod auth status and the users before clients connect.\n");
 }
 
+void warn_of_shards(const char *referrals)
+{
+    fputs("warning: " SHARD_FORGOTTEN_WARNING "\n", stderr);
+    if (referrals[0] != '\0')
+        fprintf(stderr, "warning: %s\n", referrals);
+}
+
 static void describe(const struct recovery_report *report)
 {
     print_safely(stdout, "member    %.*s, ID %" PRIx64 ", in cluster %" PRIx64 "\n",
@@ -108,7 +114,7 @@ static void describe(const struct recovery_report *report)
                "cluster.\n");
     printf("All ZooKeeper sessions expire, with their ephemeral nodes and locks.\n");
     fflush(stdout);
-    fputs("warning: " SHARD_FORGOTTEN_WARNING "\n", stderr);
+    warn_of_shards(report->referrals);
 }
 
 static bool confirmed(void)

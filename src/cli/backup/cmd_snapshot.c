@@ -3,7 +3,6 @@
 #include "cli/backup/backup.h"
 #include "cli/serve/root_hash.h"
 #include "consensus/engine.h"
-#include "service/shard/command.h"
 
 static const struct option flags[] = {
     {"data-dir", OPTION_STRING, .group = "Restore", .hint = "DIR",
@@ -214,7 +213,7 @@ static enum exit_code restore(const struct database *database, const struct opti
               "only in its WAL. To include them, start etcd again, run `etcdctl snapshot save`, "
               "and restore that snapshot instead\n",
               stderr);
-    fputs("warning: " SHARD_FORGOTTEN_WARNING "\n", stderr);
+    warn_of_shards(restored.referrals);
     print_safely(stdout, "Restored %" PRIu64 " key%s", COUNTED(restored.keys));
     if (restored.streams > 0)
         printf(", %" PRIu64 " stream%s", COUNTED(restored.streams));

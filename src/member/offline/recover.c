@@ -306,6 +306,7 @@ void recovery_describe(struct recovery *recovery, struct recovery_report *ret_re
         .slot_seen = recovery->slot_seen,
         .kept = recovery->kept,
     };
+    shard_referrals(replica_machine(recovery->offline.replica), ret_report->referrals);
     struct command_member *all =
         replica_members(recovery->offline.replica, &recovery->arena, &count);
     ensure(count <= MEMBERS_MAX);

@@ -96,6 +96,7 @@ static struct machine *machine_of(const struct database *database,
                                        .consul_tokens = consul.tokens,
                                        .compressed = store_compression_enabled(store),
                                        .has_root = has_root};
+        shard_referrals(machine, ret_found->referrals);
         return machine;
     }
     machine_free(machine);

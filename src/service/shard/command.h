@@ -135,6 +135,13 @@ enum refusal shard_check_move(const struct machine *machine, struct bytes prefix
     "if you have used `synod shard split` on this cluster, run `synod shard repair` before "       \
     "clients return: later splits are forgotten, which gives a moved prefix two owners"
 
+#define SHARD_REFERRALS_SIZE 3072U
+/* The warning for restored or recovered data that names the targets of its moves. It is empty if
+ * there are none. */
+void shard_referrals(const struct machine *machine, char ret_warning[SHARD_REFERRALS_SIZE]);
+/* Says where a target's prefix was before it arrived, and where its backups are. */
+void shard_origin(struct text *text, const struct shard *own);
+
 /* Does a cluster serve all of the prefix? `own` is its record as a target, and `move` the phase of
  * its move that covers the prefix. The phase is NONE if there is no such record. */
 bool shard_serves(const struct shard *own, enum shard_phase move, struct bytes prefix);

@@ -3,6 +3,8 @@
  * commands, which see both. */
 #include "service/shard/command.h"
 
+#include <inttypes.h>
+
 bool shard_serves(const struct shard *own, enum shard_phase move, struct bytes prefix)
 {
     return move < SHARD_MOVED && (own->phase == SHARD_NONE ||
@@ -31,4 +33,35 @@ void shard_repair_command(struct text *text, struct bytes prefix, const char *so
     text_add(text, "synod shard repair ");
     text_bytes(text, shard_prefix_argument(prefix));
     text_print(text, " --endpoints %s --to %s", source, target);
+}
+
+void shard_referrals(const struct machine *machine, char ret_warning[SHARD_REFERRALS_SIZE])
+{
+    static const char more[] = "... (see `synod shard list`)";
+    struct text text = text_of(ret_warning, SHARD_REFERRALS_SIZE - sizeof more);
+    struct shard move;
+    for (uint32_t i = 0; shard_move_at(machine, i, &move); i++) {
+        text_add(&text, i > 0
+                            ? "; "
+                            : "this data still refers to live clusters, and clients write to them "
+                              "even if this is only a test copy: the prefix ");
+        text_json(&text, move.prefix);
+        text_print(&text, " %s to cluster %" PRIx64 " at ",
+                   move.phase == SHARD_FROZEN ? "was moving" : "has moved", move.cluster);
+        text_bytes(&text, move.endpoints);
+    }
+    if (text.truncated)
+        memcpy(ret_warning + text.size, more, sizeof more);
+}
+
+void shard_origin(struct text *text, const struct shard *own)
+{
+    if (own->from_etcd) {
+        text_add(text, "the keys from etcd; for an earlier state, use the backups of that etcd");
+        return;
+    }
+    text_add(text, "the prefix ");
+    text_json(text, own->prefix);
+    text_print(text, " from cluster %" PRIx64 "; for an earlier state, use that cluster's archive",
+               own->cluster);
 }
