@@ -38,6 +38,16 @@ static void warn_of_comments(const struct options *options)
     }
 }
 
+static void on_moved_write(void *owner, struct bytes prefix, uint64_t cluster,
+                           const char *endpoints)
+{
+    const struct session *session = owner;
+    fprintf(stderr, "synod %s: the prefix \"", session->command);
+    print_escaped(stderr, prefix);
+    print_safely(stderr, "\" has moved, so writes go to cluster %" PRIx64 " at %s\n", cluster,
+                 endpoints);
+}
+
 int command_run(const struct subcommand *command, int argc, char **argv)
 {
     struct options options;
@@ -52,6 +62,8 @@ int command_run(const struct subcommand *command, int argc, char **argv)
         command->run != NULL ? command->run(&options) : session_open(&session, &options);
     if (command->run == NULL && code == EXIT_CODE_OK) {
         session.synod->follows = command->follows;
+        session.synod->on_moved_write = on_moved_write;
+        session.synod->owner = &session;
         code = command->in_session(&session, &options);
         session_release(&session);
     }

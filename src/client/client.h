@@ -73,6 +73,11 @@ struct synod {
     bool follows;     /* moved prefixes; false: every task stays at home */
     struct pool pool; /* copies of the config */
 
+    /* Called before the first write to each cluster that a prefix has moved to; or NULL. */
+    void (*on_moved_write)(void *owner, struct bytes prefix, uint64_t cluster,
+                           const char *endpoints);
+    void *owner;
+
     char *user; /* NULL: no login */
     char *password;
 

@@ -472,6 +472,7 @@ static void send_now(struct synod_task *task)
     task->slow_ms = 0;
     task->call.bound = (method->flags & HARMLESS) == 0;
     task->call.needs_leader = (others && method->resume != NULL) || needs_quorum(task);
+    route_announce(task);
     if (method->path == NULL) {
         task_succeed(task);
     } else if (grpc_call_start(&task->call, connection, method->path, limit,

@@ -35,6 +35,7 @@ struct target {
     const char *endpoints_text;
     char *token;
     uint64_t refresh_ms;
+    bool announced; /* to on_moved_write */
 };
 
 static struct target *target_of(struct synod_cluster *cluster)
@@ -264,6 +265,27 @@ bool route_choose(struct synod_task *task)
     if (list_empty(&task->lease_link)) /* lease.c decides where a lease is renewed */
         route_move(task, route_owner(task->cluster, &task->scope));
     return !scope.known || leases_admit(task, request);
+}
+
+/* Taking a lock and arriving at a barrier are retried like reads, but they write. */
+static bool writes(const struct task_method *method)
+{
+    return method->path != NULL && ((method->flags & SYNOD_CALL_READS) == 0 ||
+                                    strcmp(method->path, "/synod.v1.Lock/Acquire") == 0 ||
+                                    strcmp(method->path, "/synod.v1.Barrier/Arrive") == 0);
+}
+
+void route_announce(struct synod_task *task)
+{
+    struct synod *client = task->client;
+    if (task->cluster == &client->home || client->on_moved_write == NULL || task->internal ||
+        !writes(task->method))
+        return;
+    struct target *target = target_of(task->cluster);
+    if (!target->announced)
+        client->on_moved_write(client->owner, scope_bytes(&target->prefix), target->id,
+                               target->endpoints_text);
+    target->announced = true;
 }
 
 /* --- Checking a target ----------------------------------------------------------------------- */

@@ -232,6 +232,8 @@ struct synod_cluster *route_owner(struct synod_cluster *from, const struct scope
 void route_move(struct synod_task *task, struct synod_cluster *to);
 /* Chooses the cluster for an unsent request. False: it waits for its lease, or was refused. */
 bool route_choose(struct synod_task *task);
+/* The task's request is about to be sent. Calls on_moved_write if that is due. */
+void route_announce(struct synod_task *task);
 /* The task's keys may have moved. True: the request is sent to their owner, or else refused with a
  * text that begins with GRPC_PREFIX_MOVED_HEAD. */
 bool route_follow(struct synod_task *task);
