@@ -1,8 +1,8 @@
 /* Looks at what happened after a replayed state: shard moves, and the growth of counters.
  *
  * A cluster keeps the record of a move forever, and its counters never fall. So each history needs
- * only the beginning of its newest base, which has both, and a search for COMMIT in the entries
- * after it. */
+ * only the beginning of its newest base, which has both, and a search for COMMIT or RECEIVE in
+ * the entries after it. */
 #include "archive/replay/walk.h"
 #include "machine/service.h"
 #include "service/shard/command.h"
@@ -54,9 +54,18 @@ struct search {
     struct replay_source source;
     const struct archive_history *history;
     const struct machine *exported;
+    bool for_arrival; /* it looks for a move to this cluster, instead of one from it */
     struct arena arena;
     bool found;
 };
+
+static bool refuse_arrival(struct search *search, const struct shard *own)
+{
+    search->found = true;
+    text_add(search->source.error, "at that point, the archive's cluster had not yet received ");
+    shard_origin(search->source.error, own);
+    return false;
+}
 
 /* Fails unless the exported state has given up the prefix too. */
 static bool check_move(struct search *search, struct bytes prefix)
@@ -84,10 +93,24 @@ static bool check_entry(struct search *search, struct bytes entry)
     for (uint32_t i = 0; i < batch.count && good; i++) {
         struct command command;
         if (command_decode(read_bytes(&r, read_u32(&r)), &search->arena, &command) == STATUS_OK &&
-            command.kind == COMMAND_SHARD_COMMIT)
-            good = check_move(search, SHARD_COMMAND(&command)->shard.prefix);
+            command.kind == (search->for_arrival ? COMMAND_SHARD_RECEIVE : COMMAND_SHARD_COMMIT)) {
+            const struct shard *shard = &SHARD_COMMAND(&command)->shard;
+            good = search->for_arrival ? refuse_arrival(search, shard)
+                                       : check_move(search, shard->prefix);
+        }
         arena_reset(&search->arena);
     }
+    return good;
+}
+
+static bool check_records(struct search *search, const struct machine *later)
+{
+    struct shard shard;
+    bool good = true;
+    if (search->for_arrival)
+        return !shard_own(later, &shard) || refuse_arrival(search, &shard);
+    for (uint32_t i = 0; good && shard_move_at(later, i, &shard); i++)
+        good = shard.phase == SHARD_FROZEN || check_move(search, shard.prefix);
     return good;
 }
 
@@ -99,11 +122,8 @@ static bool check_history(struct search *search, uint64_t slot)
         return text_fail(search->source.error, "%s", history->damage);
     struct replay replay = {0};
     const struct archive_base *base;
-    struct shard move;
-    bool good = load_newest_rows(search->source, history, slot, &replay, &base);
-    for (uint32_t i = 0; good && replay.machine != NULL && shard_move_at(replay.machine, i, &move);
-         i++)
-        good = move.phase == SHARD_FROZEN || check_move(search, move.prefix);
+    bool good = load_newest_rows(search->source, history, slot, &replay, &base) &&
+                (replay.machine == NULL || check_records(search, replay.machine));
     replay_end(&replay);
     if (!good)
         return false;
@@ -124,22 +144,40 @@ static bool check_history(struct search *search, uint64_t slot)
     return true;
 }
 
+static bool check_histories(struct search *search, const struct replayed *replayed)
+{
+    bool good = true;
+    arena_init(&search->arena, mem_system());
+    for (uint32_t i = 0; i < archive_histories_count(search->source.archive) && good; i++) {
+        search->history = archive_history(search->source.archive, i);
+        uint64_t number = search->history->number;
+        if (number >= replayed->history)
+            good = check_history(search, number == replayed->history ? replayed->slot : 0);
+    }
+    arena_release(&search->arena);
+    return good;
+}
+
 bool archive_no_later_move(struct replay_source source, const struct replayed *replayed)
 {
     struct search search = {.source = source, .exported = replayed->machine};
-    bool good = true;
-    arena_init(&search.arena, mem_system());
-    for (uint32_t i = 0; i < archive_histories_count(source.archive) && good; i++) {
-        search.history = archive_history(source.archive, i);
-        uint64_t number = search.history->number;
-        if (number >= replayed->history)
-            good = check_history(&search, number == replayed->history ? replayed->slot : 0);
-    }
+    bool good = check_histories(&search, replayed);
     if (!good && !search.found)
         text_add(source.error, "; the requested state is intact, but later shard moves cannot be "
                                "ruled out: add --force to export it anyway");
-    arena_release(&search.arena);
     return good;
+}
+
+/* Only a cluster that has never had a key can become a target. */
+bool archive_no_later_arrival(struct replay_source source, const struct replayed *replayed)
+{
+    struct search search = {.source = source, .for_arrival = true};
+    struct shard own;
+    if (shard_own(replayed->machine, &own))
+        return own.phase == SHARD_ACTIVE || refuse_arrival(&search, &own);
+    if (replayed->revision == 1 && !check_histories(&search, replayed) && !search.found)
+        text_cut(source.error, 0);
+    return !search.found;
 }
 
 /* --- Counters --------------------------------------------------------------------------------- */

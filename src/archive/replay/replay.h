@@ -53,6 +53,9 @@ bool archive_replay(struct replay_source source, struct replay_target target,
 
 /* Fails if a prefix was moved to another shard later. */
 bool archive_no_later_move(struct replay_source source, const struct replayed *replayed);
+/* Fails if the state is that of a target before its prefix arrived. If the later log is unreadable,
+ * it looks only at the state. */
+bool archive_no_later_arrival(struct replay_source source, const struct replayed *replayed);
 /* Makes sure that a cluster which is restored from this state repeats no counter of any history.
  * It raises the machine's zxid and Consul index, and returns the revisions that the restore must
  * add. */

@@ -11,7 +11,7 @@
 
 static const struct option flags[] = {
     {"force", OPTION_BOOL, .group = "Export",
-     .help = "export even if a prefix was moved to another shard later"},
+     .help = "export even if a prefix was moved to or from this cluster later"},
     {"json", OPTION_BOOL, .help = "print the result as JSON"},
     {.name = NULL},
 };
@@ -218,7 +218,11 @@ static enum exit_code export_state(struct opened_archive *opened, const struct o
     if (code != EXIT_CODE_OK)
         return code;
     struct replay_source source = replay_source_of(opened, &error);
-    if (options_bool(options, "force") || archive_no_later_move(source, &replayed)) {
+    bool force = options_bool(options, "force");
+    bool early = !force && !archive_no_later_arrival(source, &replayed);
+    if (early)
+        text_add(&error, ", or add --force to export this state without all of those keys");
+    if (force || (!early && archive_no_later_move(source, &replayed))) {
         struct slot_digests digests = replay_digests(replayed.machine);
         int64_t bump = archive_overtake(source, &replayed);
         code = write_file(replayed.machine, fd, options->arguments[1], &size);
