@@ -35,6 +35,8 @@ static void follow_changes(struct undo *undo)
 {
     bool unsure = false;
     for (struct key_change change; undo_plan_next(undo, &change);) {
+        if (undo_has_moved(undo, change.now.key)) /* since the plan was made */
+            continue;
         bool differs =
             !undo->resumed || change.action > UNDO_DELETE || check_again(undo, &change, &unsure);
         undo_progress(undo);

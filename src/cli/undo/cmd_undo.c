@@ -39,6 +39,7 @@ static const struct options_spec spec = {
         "It removes that file when it has finished.\n"
         "If a wrong clock makes a time ambiguous, it lists the possible revisions and fails.\n"
         "Keys with a lease or session, and Consul's locks and semaphores, are skipped.\n"
+        "So is a prefix that has moved to another shard.\n"
         "A compacted time needs --from (see synod help archive). Without --from, --as-of\n"
         "raises the cluster version to at least 3, which every release since 0.2.0 can run.\n"
         "Exit codes: 0 success, 1 conflicts or an error, 2 usage error, 4 cannot connect\n"
@@ -125,7 +126,6 @@ static enum exit_code replay_archive(struct undo *undo)
     code = cli_archive_open(undo->options, options_string(undo->options, "from"), &opened);
     if (code == EXIT_CODE_OK)
         code = replay_to_target(&opened, undo->options, &undo->source);
-    cli_archive_close(&opened);
     if (code != EXIT_CODE_OK) {
         undo->source.machine = NULL;
     } else if (undo->source.cluster != cluster && !options_bool(undo->options, "other-cluster")) {
@@ -134,7 +134,10 @@ static enum exit_code replay_archive(struct undo *undo)
                 ": check --from and --endpoints, or add --other-cluster\n",
                 undo->source.cluster, cluster);
         code = EXIT_CODE_FAILED;
+    } else if (undo->model == &undo_etcd && !undo_check_arrival(undo, &opened)) {
+        code = EXIT_CODE_FAILED;
     }
+    cli_archive_close(&opened);
     return code;
 }
 
@@ -176,6 +179,7 @@ static enum exit_code undo_prefix(struct session *session, const struct options 
         .report.progress_ns = uv_hrtime(),
     };
     undo_plan_init(&undo.plan);
+    arena_init(&undo.shards.arena, cli_mem());
     if (undo.code == EXIT_CODE_OK)
         undo.code = range_of_prefix(options, undo.prefix, &undo.range);
     if (undo.code == EXIT_CODE_OK && undo.resumed)
@@ -187,6 +191,7 @@ static enum exit_code undo_prefix(struct session *session, const struct options 
     if (undo.source.machine != NULL)
         machine_free(undo.source.machine);
     undo_plan_release(&undo.plan);
+    arena_release(&undo.shards.arena);
     return undo.code;
 }
 

@@ -8,6 +8,8 @@ bool undo_selects(const struct undo *undo, struct bytes key)
 {
     size_t count;
     const char *const *patterns = options_list(undo->options, "match", &count);
+    if (undo_has_moved(undo, key))
+        return false;
     if (count == 0)
         return true;
     char *text = allocated(malloc(key.size + 1));

@@ -72,15 +72,15 @@ static void on_end(struct grpc_call *call, const struct grpc_status *status)
 
 /* It uses the connection and the token of the session's last call. It begins at the preview's own
  * revision, because a compaction at the next one may have dropped that one's deletions. */
-static void start(struct deletion_watch *watch)
+static void start(struct deletion_watch *watch, struct key_range span)
 {
     Etcdserverpb__WatchRequest request = ETCDSERVERPB__WATCH_REQUEST__INIT;
     Etcdserverpb__WatchCreateRequest create = ETCDSERVERPB__WATCH_CREATE_REQUEST__INIT;
     Etcdserverpb__WatchCreateRequest__FilterType no_puts =
         ETCDSERVERPB__WATCH_CREATE_REQUEST__FILTER_TYPE__NOPUT;
     const struct undo *undo = watch->undo;
-    create.key = undo->range.key;
-    create.range_end = undo->range.end;
+    create.key = pb_bytes(span.key);
+    create.range_end = pb_bytes(span.end);
     create.start_revision = (int64_t)max_u64(undo->unchanged_since, 1);
     create.filters = &no_puts;
     create.n_filters = 1;
@@ -107,7 +107,7 @@ static void request_progress(struct grpc_call *call)
         grpc_call_push(call, false);
 }
 
-void deleted_keys_read(struct undo *undo, struct deleted_keys *deleted)
+static void read_span(struct undo *undo, struct key_range span, struct deleted_keys *deleted)
 {
     struct synod *client = undo->session->synod;
     struct deletion_watch watch = {
@@ -117,7 +117,7 @@ void deleted_keys_read(struct undo *undo, struct deleted_keys *deleted)
                                "--timeout"}};
     uint64_t now = grpc_client_clock(&client->grpc);
     uint64_t deadline = now + undo->session->timeout_ms;
-    start(&watch);
+    start(&watch, span);
     for (uint64_t ask_at = now; grpc_call_active(&watch.call) && now < deadline;) {
         if (now >= ask_at) {
             request_progress(&watch.call);
@@ -134,9 +134,15 @@ void deleted_keys_read(struct undo *undo, struct deleted_keys *deleted)
     if (!watch.done) {
         undo->session->rpc.status = watch.failure;
         undo_fail(undo, session_exit_code(&watch.failure));
-    } else if (deleted->count > 0) {
-        qsort(deleted->keys, deleted->count, sizeof *deleted->keys, compare_keys);
     }
+}
+
+void deleted_keys_read(struct undo *undo, struct deleted_keys *deleted)
+{
+    for (size_t i = 0; i < undo->shards.spans_count && undo->code == EXIT_CODE_OK; i++)
+        read_span(undo, undo->shards.spans[i], deleted);
+    if (deleted->count > 0)
+        qsort(deleted->keys, deleted->count, sizeof *deleted->keys, compare_keys);
 }
 
 bool deleted_keys_contain(const struct deleted_keys *deleted, struct bytes key)

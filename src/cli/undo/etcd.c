@@ -9,9 +9,16 @@
 #define SLICE_KEYS 256U
 #define SLICE_BYTES ((uint64_t)1024 * 1024)
 
+/* The keys of all spans at one revision. */
+struct cursor {
+    int64_t revision;
+    size_t next_span;
+    struct pages pages; /* of the span before that one */
+};
+
 struct etcd_keys {
-    struct pages now;
-    struct pages then;
+    struct cursor now;
+    struct cursor then;
     struct deleted_keys deleted;
     /* With an archive, these replace `then`. */
     struct range_walk walk;
@@ -45,29 +52,41 @@ static enum exit_code read_key(struct undo *undo, struct key_state *state)
     return code;
 }
 
-static struct pages open_pages(struct undo *undo, int64_t revision)
+static const Mvccpb__KeyValue *cursor_next(struct undo *undo, struct cursor *cursor)
 {
-    struct pages pages = pages_of(undo->session, &undo->range, revision, &undo->code);
-    pages.quiet = pages.patient = true;
-    return pages;
+    const Mvccpb__KeyValue *pair = cursor->next_span > 0 ? pages_next(&cursor->pages) : NULL;
+    while (pair == NULL && undo->code == EXIT_CODE_OK &&
+           cursor->next_span < undo->shards.spans_count) {
+        struct key_range span = undo->shards.spans[cursor->next_span++];
+        struct range range = {.key = pb_bytes(span.key), .end = pb_bytes(span.end)};
+        pages_release(&cursor->pages);
+        cursor->pages = pages_of(undo->session, &range, cursor->revision, &undo->code);
+        cursor->pages.quiet = cursor->pages.patient = true;
+        pair = pages_next(&cursor->pages);
+    }
+    return pair;
 }
 
 static void open_keys(struct undo *undo)
 {
     struct etcd_keys *keys = undo->state = allocated(calloc(1, sizeof *keys));
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = undo->range.key;
     request.count_only = true; /* so that --local-read-prefix does not apply */
     arena_init(&keys->arena, cli_mem());
     arena_init(&keys->deleted.arena, cli_mem());
+    undo_find_moves(undo);
+    if (undo->code != EXIT_CODE_OK)
+        return;
+    request.key =
+        undo->shards.spans_count > 0 ? pb_bytes(undo->shards.spans[0].key) : undo->range.key;
     undo_fail(undo, try_patiently(undo->session, &rpc_range, &request.base));
     if (undo->code != EXIT_CODE_OK)
         return;
     const Etcdserverpb__RangeResponse *response = session_response(undo->session);
     undo->revision = response->header != NULL ? (uint64_t)response->header->revision : 0;
     undo->cluster = response->header != NULL ? response->header->cluster_id : 0;
-    keys->now = open_pages(undo, (int64_t)undo->revision);
-    keys->then = open_pages(undo, undo->source.revision);
+    keys->now.revision = (int64_t)undo->revision;
+    keys->then.revision = undo->source.revision;
     bool previewed = undo->resumed || options_given(undo->options, "unchanged-since");
     if (previewed && undo->unchanged_since < undo->revision)
         deleted_keys_read(undo, &keys->deleted);
@@ -82,18 +101,18 @@ static void open_keys(struct undo *undo)
 static void close_keys(struct undo *undo)
 {
     struct etcd_keys *keys = undo->state;
-    pages_release(&keys->now);
-    pages_release(&keys->then);
+    pages_release(&keys->now.pages);
+    pages_release(&keys->then.pages);
     arena_release(&keys->arena);
     arena_release(&keys->deleted.arena);
     free(keys);
 }
 
-static struct key_state next_of(struct undo *undo, struct pages *pages, const char *if_leased)
+static struct key_state next_of(struct undo *undo, struct cursor *cursor, const char *if_leased)
 {
     if (undo->code != EXIT_CODE_OK)
         return (struct key_state){0};
-    const Mvccpb__KeyValue *pair = pages_next(pages);
+    const Mvccpb__KeyValue *pair = cursor_next(undo, cursor);
     undo_fail(undo, undo->code);
     if (undo->code != EXIT_CODE_OK && undo->source.machine == NULL)
         undo_explain_lost_history(undo);

@@ -72,6 +72,8 @@ void undo_explain_lost_history(struct undo *undo)
                 ". Read it from an archive, with --from ARCHIVE.\n"
                 "To finish an interrupted undo, run the command with --resume that it printed.\n",
                 undo->source.revision);
+    if (error == ERROR_NO_TIMESTAMPS || error == ERROR_COMPACTED)
+        undo_explain_arrival(undo);
 }
 
 static void print_target(const struct undo *undo)
@@ -121,8 +123,10 @@ void undo_report_begin(struct undo *undo)
     int64_t limit = options_number(undo->options, "limit");
     report->limit = limit > 0 ? (uint64_t)limit : UINT64_MAX;
     undo_clear_progress(undo);
-    if (!undo->session->json)
+    if (!undo->session->json) {
         print_target(undo);
+        undo_report_moves(undo);
+    }
     if (undo->code == EXIT_CODE_OK && undo->plan.writes > 0 && !undo->resumed)
         print_how_to_continue(undo, undo->session->json ? stderr : stdout);
     if (!undo->session->json) {
@@ -142,6 +146,7 @@ void undo_report_begin(struct undo *undo)
         json_u64(&report->json, "slot", source->slot);
     }
     json_u64(&report->json, "unchanged_since", undo->unchanged_since);
+    undo_report_moves(undo);
     json_array_begin(&report->json, "keys");
 }
 

@@ -7,6 +7,7 @@
 
 #include "cli/archive/replay.h"
 #include "cli/keys/keys.h"
+#include "service/shard/command.h"
 
 extern const struct subcommand cmd_undo;
 
@@ -102,6 +103,16 @@ struct undo_report {
     struct json json;
 };
 
+/* The parts of PREFIX that have moved to other clusters, and the rest. */
+struct undo_shards {
+    struct arena arena;
+    struct shard *moves; /* the cluster's, and then those that only the archive has */
+    size_t moves_count;
+    size_t live_count;
+    struct key_range *spans; /* what the moves leave of PREFIX, in order */
+    size_t spans_count;
+};
+
 struct undo {
     struct session *session;
     const struct options *options;
@@ -122,6 +133,7 @@ struct undo {
     uint64_t revision; /* of the cluster, when the comparison began */
     uint64_t unchanged_since;
 
+    struct undo_shards shards;
     uint64_t compared;
     struct undo_plan plan;
     struct undo_batch batch;
@@ -138,6 +150,18 @@ void undo_compare(struct undo *undo);
 
 /* revision.c: sets the source from --as-of or --revision. A failure is printed. */
 enum exit_code undo_find_revision(struct undo *undo);
+
+/* shards.c, for etcd keys */
+/* Prints an error and returns false if the replayed state is that of a target before its prefix
+ * arrived. */
+bool undo_check_arrival(struct undo *undo, struct opened_archive *opened);
+/* If the cluster is a target, prints where the earlier states of its prefix are. */
+void undo_explain_arrival(struct undo *undo);
+/* Fills undo->shards. If all of PREFIX has moved, it prints an error and sets undo->code. */
+void undo_find_moves(struct undo *undo);
+bool undo_has_moved(const struct undo *undo, struct bytes key);
+/* Prints the skipped prefixes, as text or into the report's JSON. */
+void undo_report_moves(struct undo *undo);
 
 /* plan.c. A function that fails prints the error and sets undo->code. */
 void undo_plan_init(struct undo_plan *plan);
