@@ -24,8 +24,9 @@ static const struct options_spec spec = {
     .command = "status",
     .summary = "show cluster health, problems and remaining fault tolerance",
     .description =
-        "One endpoint is enough; the other members are discovered from it. To check that a\n"
-        "moved prefix has one owner, list an endpoint of its source and one of its target.\n\n"
+        "One endpoint is enough; the other members are discovered from it. After a split,\n"
+        "list an endpoint of each shard. The command then shows every cluster, checks that each\n"
+        "moved prefix has exactly one owner, and exits with the worst health status.\n\n"
         "  SLOTS      consensus log entries that the member has applied\n"
         "  LAG        how many slots it is behind; <= marks an estimate from the last report of\n"
         "             a member that did not respond\n"
@@ -53,7 +54,7 @@ static const struct options_spec spec = {
 
 static void print_json(struct survey *survey)
 {
-    json_t *document = survey->best != NULL ? json_incref(survey_document(survey))
+    json_t *document = survey->best != NULL ? json_incref(shards_document_of(survey))
                                             : json_pack("{sO}", "unanswered", survey->unanswered);
     json_dumpf(document, stdout, JSON_COMPACT | JSON_ENSURE_ASCII);
     json_decref(document);
@@ -69,7 +70,8 @@ static enum exit_code print_health(struct survey *survey, bool json, struct live
         survey_print_live(survey, live, "");
     else
         survey_print(survey, stdout);
-    const char *health = survey_health(survey, "health");
+    const char *health = survey->overall != NULL ? field_text(survey->overall, "health")
+                                                 : survey_health(survey, "health");
     return survey->best == NULL              ? EXIT_CODE_UNREACHABLE
            : strcmp(health, "healthy") == 0  ? EXIT_CODE_OK
            : strcmp(health, "degraded") == 0 ? EXIT_CODE_FAILED
@@ -87,8 +89,7 @@ static enum exit_code status(struct session *session, const struct options *opti
     do {
         if (!per_endpoint)
             survey_take(&survey, session);
-        shards_name(&survey, session);
-        shards_compare(&survey, session);
+        shards_survey(&survey, session);
         if (per_endpoint || (survey.best == NULL && survey.older))
             code = endpoints_status(session, options_bool(options, "cluster"), live);
         else

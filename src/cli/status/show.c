@@ -299,14 +299,24 @@ static const char *headline(const struct survey *survey)
                : "No answer: no endpoint has reported a status";
 }
 
-void survey_print(struct survey *survey, FILE *out)
+static void print_health(const json_t *health, const char *text, FILE *out)
 {
-    const json_t *members = json_object_get(survey_document(survey), "members");
-    const json_t *health = json_object_get(survey->best, "verdict");
-    const json_t *warnings = json_object_get(health, "findings");
-    const json_t *shards = json_object_get(survey->best, "shards");
     const char *state = field_text(health, "health");
     bool coloured = terminal_unicode() && getenv("NO_COLOR") == NULL;
+    print_warnings(json_object_get(health, "findings"), out);
+    if (coloured)
+        fputs(strcmp(state, "healthy") == 0    ? "\033[1;32m"
+              : strcmp(state, "degraded") == 0 ? "\033[1;33m"
+                                               : "\033[1;31m",
+              out);
+    print_wrapped(out, "", text);
+    fputs(coloured ? "\033[0m" : "", out);
+}
+
+static void print_cluster(struct survey *survey, FILE *out)
+{
+    const json_t *members = json_object_get(survey_document(survey), "members");
+    const json_t *shards = json_object_get(survey->best, "shards");
     if (members != NULL)
         print_members(members, survey->answers, out);
     print_cluster_version(survey->best, out);
@@ -317,14 +327,23 @@ void survey_print(struct survey *survey, FILE *out)
     print_consul(survey, out);
     print_unanswered(survey, members, out);
     print_warnings(json_object_get(survey->best, "notices"), out);
-    print_warnings(warnings, out);
-    if (coloured)
-        fputs(strcmp(state, "healthy") == 0    ? "\033[1;32m"
-              : strcmp(state, "degraded") == 0 ? "\033[1;33m"
-                                               : "\033[1;31m",
-              out);
-    print_wrapped(out, "", headline(survey));
-    fputs(coloured ? "\033[0m" : "", out);
+    print_health(json_object_get(survey->best, "verdict"), headline(survey), out);
+}
+
+void survey_print(struct survey *survey, FILE *out)
+{
+    if (survey->overall == NULL) {
+        print_cluster(survey, out);
+        return;
+    }
+    for (struct survey *at = survey; at != NULL; at = at->next) {
+        print_safely(out, "== Cluster %s ==\n\n",
+                     at->best != NULL ? field_text(at->best, "cluster") : "without an answer");
+        print_cluster(at, out);
+        fputc('\n', out);
+    }
+    fputs("== All shards ==\n\n", out);
+    print_health(survey->overall, field_text(survey->overall, "text"), out);
 }
 
 /* The cursor must find the first line again, so no line may wrap or scroll out of sight. */
@@ -361,6 +380,11 @@ void survey_print_live(struct survey *survey, struct live *live, const char *foo
     survey_print(survey, out);
     fputs(terminal_stdout() ? footer : "", out);
     fclose(out);
-    live_print(live, text, headline(survey));
+    char line[sizeof live->health];
+    struct text summary = text_of(line, sizeof line);
+    text_add(&summary, field_text(survey->overall, "text"));
+    for (const struct survey *at = survey; at != NULL; at = at->next)
+        text_add(&summary, headline(at));
+    live_print(live, text, line);
     free(text);
 }

@@ -1,6 +1,7 @@
 /* Collects the members' status documents, and picks the best-informed one (survey.h). */
 #include "cli/status/survey.h"
 
+#include <stdlib.h>
 #include <time.h>
 
 #define SETTLE_MS 250  /* for reports of recent events to arrive */
@@ -22,7 +23,7 @@ bool survey_is_up(const struct survey *survey, uint64_t id)
                         answer_of(survey, status_member(survey->best, id)) != NULL);
 }
 
-void survey_release(struct survey *survey)
+static void release_one(struct survey *survey)
 {
     json_decref(survey->answers);
     json_decref(survey->unanswered);
@@ -33,6 +34,16 @@ void survey_release(struct survey *survey)
     json_decref(survey->round);
     json_decref(survey->split[0]);
     json_decref(survey->split[1]);
+    json_decref(survey->overall);
+}
+
+void survey_release(struct survey *survey)
+{
+    for (struct survey *other; (other = survey->next) != NULL; free(other)) {
+        survey->next = other->next;
+        release_one(other);
+    }
+    release_one(survey);
     *survey = (struct survey){0};
 }
 
@@ -80,7 +91,8 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
     }
     if (foreign) {
         problem = "it belongs to another cluster";
-        json_object_set_new(survey->foreign, endpoint, json_true());
+        json_object_set_new(survey->foreign, endpoint,
+                            json_string(field_text(document, "cluster")));
         survey->other_shard |= json_is_object(json_object_get(document, "shards")) ||
                                json_is_object(json_object_get(survey->best, "shards"));
     }
@@ -160,14 +172,20 @@ static void ask_again(struct survey *survey, struct roster *roster)
 
 void survey_take(struct survey *survey, struct session *session)
 {
+    session_resolve(session);
+    survey_take_at(survey, session, session->endpoints, session->endpoints_count);
+}
+
+void survey_take_at(struct survey *survey, struct session *session,
+                    const struct grpc_endpoint *endpoints, size_t count)
+{
     json_t *earlier = json_incref(survey->best != NULL ? survey->best : survey->earlier);
     survey_release(survey);
     survey->earlier = earlier;
     struct roster roster = {&session->client.loop, session->client.grpc, session->synod->timeout_ms,
                             .query = survey_question(survey).query,
                             .document = json_incref(earlier)};
-    session_resolve(session);
-    roster_open(&roster, session->endpoints, session->endpoints_count);
+    roster_open(&roster, endpoints, count);
     collect(survey, &roster);
     if (survey->best != NULL && (!is_healthy(survey) || json_object_size(survey->unanswered) > 0))
         ask_again(survey, &roster);

@@ -1,7 +1,7 @@
 /* A survey: the status documents (/status.json, src/monitor/README.md) collected from a cluster's
  * members. The health that is shown is that of the best-informed member. The client itself detects
- * only what no member can see: a split cluster, separate stores, a prefix with two owners, or an
- * endpoint that is not a member. */
+ * only what no member can see: a split cluster, separate stores, a prefix without exactly one
+ * owner, or an endpoint that is not a member. */
 #ifndef SYNOD_CLI_STATUS_SURVEY_H
 #define SYNOD_CLI_STATUS_SURVEY_H
 
@@ -12,7 +12,7 @@ struct survey {
     json_t *answers;    /* documents, by the ID of the member that sent them */
     json_t *unanswered; /* error messages, by endpoint */
     json_t *causes;     /* their enum net_cause, likewise */
-    json_t *foreign;    /* the set of those endpoints that belong to another cluster */
+    json_t *foreign;    /* the cluster IDs of those endpoints that belong to another cluster */
     json_t *best;       /* of the answers; NULL: there is none */
     json_t *earlier;    /* the previous `best`: lists members to ask if none answers */
     json_t *split[2];   /* answers from two separate clusters; NULL: there are none */
@@ -21,6 +21,9 @@ struct survey {
     bool older;         /* an endpoint lacks the Health method */
     bool other_shard;   /* another cluster has answered, and one of the two took part in a split */
     char query[96];
+    /* Set by shards_survey. */
+    struct survey *next; /* of the next cluster among the endpoints; owned, or NULL */
+    json_t *overall;     /* the health status of all shards; NULL: this cluster's says it all */
 };
 
 void survey_release(struct survey *survey);
@@ -32,6 +35,9 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
 /* Asks the session's endpoints, and all members that they name or that the survey has held before.
  */
 void survey_take(struct survey *survey, struct session *session);
+/* The same for other endpoints than the session's. */
+void survey_take_at(struct survey *survey, struct session *session,
+                    const struct grpc_endpoint *endpoints, size_t count);
 /* Does the best-informed member, or one that it hears, hear this member? */
 bool survey_is_up(const struct survey *survey, uint64_t id);
 /* The best document, with each member's own report merged in. Borrowed. */
@@ -61,16 +67,17 @@ void stores_report_foreign(struct survey *survey, const struct session *session)
 void stores_report_unlisted(struct survey *survey);
 
 /* shards.c */
-/* Adds the prefixes and endpoints that the best document hides, if the session may list them. */
-void shards_name(struct survey *survey, struct session *session);
-/* Reports prefixes with two owners in the health status, if the endpoints belong to several
- * clusters. */
-void shards_compare(struct survey *survey, struct session *session);
+/* Follows survey_take. Surveys the other shards among the endpoints, adds the prefixes and
+ * endpoints that the documents hide if the session may list them, and checks that each prefix has
+ * one owner. */
+void shards_survey(struct survey *survey, struct session *session);
+/* survey_document, with the other clusters and the warnings about owners. Call it once. */
+json_t *shards_document_of(struct survey *survey);
 /* Takes a document's field `shards`, which may be NULL. */
 void shards_print(const json_t *shards, size_t columns, FILE *out);
 
 /* show.c */
-/* Prints the members, the warnings and the health status, in 80 columns. */
+/* Prints the members, the warnings and the health status of each cluster, in 80 columns. */
 void survey_print(struct survey *survey, FILE *out);
 
 /* A survey that is shown repeatedly. Starts zeroed. */
