@@ -247,7 +247,7 @@ def full_disk(t):
     t.source.fill("pad", 150, 100_000)
     t.target.member.endpoint = ",".join([full.endpoint, *(member.endpoint for member in made.members if member is not full)])
     t.expect("it leaves a member whose disk is full", "", 0, "done")
-    t.check("which has really fallen behind", "is full" in cluster.http_get(f"{leader.client_url}/status.json", 60)[1])
+    cluster.wait_until("the status shows the full disk", lambda: "is full" in cluster.http_get(f"{leader.client_url}/status.json", 60)[1])
     t.expect("also if that member is behind from the start", "--check --timeout=5s", 0, "passed")
     made.stop()
     for member in made.members:

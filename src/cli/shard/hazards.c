@@ -174,6 +174,7 @@ void mover_check_hazards(struct mover *m, int64_t revision)
     check_direct_clients(m);
     check_credentials(m);
     check_limits(m);
+    m->import.reported_ns = uv_hrtime(); /* progress is shown only if the keys take long to read */
     preflight_sizes(&m->copier, revision);
     announce(m);
 }
