@@ -7,6 +7,8 @@
  */
 #include "client/task.h"
 
+#include "net/rpc_methods.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -396,39 +398,6 @@ void task_receive(struct synod_task *task)
  * never end? Unlisted methods may need no quorum. */
 static bool needs_quorum(const struct synod_task *task)
 {
-    /* None of these is a call that waits, which a member may end after it has submitted it. */
-    static const char *const writes[] = {"/etcdserverpb.KV/Put",
-                                         "/etcdserverpb.KV/Delete",
-                                         "/etcdserverpb.KV/Txn",
-                                         "/etcdserverpb.KV/Compact",
-                                         "/etcdserverpb.Lease/LeaseGrant",
-                                         "/etcdserverpb.Lease/LeaseRevoke",
-                                         "/etcdserverpb.Auth/",
-                                         "/etcdserverpb.Cluster/MemberAdd",
-                                         "/etcdserverpb.Cluster/MemberRemove",
-                                         "/etcdserverpb.Cluster/MemberUpdate",
-                                         "/etcdserverpb.Cluster/MemberPromote",
-                                         "/etcdserverpb.Maintenance/Alarm",
-                                         "/v3lockpb.Lock/Unlock",
-                                         "/v3electionpb.Election/Proclaim",
-                                         "/v3electionpb.Election/Resign",
-                                         "/synod.Cluster/Change",
-                                         "/synod.Cluster/Member",
-                                         "/synod.v1.Lock/Release",
-                                         "/synod.v1.Stream/Publish",
-                                         "/synod.v1.Stream/Settle",
-                                         "/synod.v1.Stream/Configure",
-                                         "/synod.v1.Stream/Delete",
-                                         "/synod.v1.Stream/Retry",
-                                         "/synod.v1.Stream/Purge",
-                                         "/synod.v1.Browser/Write",
-                                         "/synod.v1.Tokens/",
-                                         "/synod.v1.ConsulBrowser/Write",
-                                         "/synod.v1.ConsulBrowser/Destroy",
-                                         "/synod.v1.ConsulImport/",
-                                         "/synod.v1.Import/",
-                                         "/synod.v1.Tree/",
-                                         "/synod.v1.Shard/"};
     const struct task_method *method = task->method;
     if (members(task) == 1 || method->path == NULL || streams(task) ||
         task->cluster->failover.diverged)
@@ -437,11 +406,9 @@ static bool needs_quorum(const struct synod_task *task)
     if ((method->flags & SYNOD_CALL_WAITS) != 0 && (method->flags & HARMLESS) != 0 &&
         bytes_begin(path, bytes_text("/synod.v1.")))
         return true;
-    for (size_t i = 0; (method->flags & SYNOD_CALL_READS) == 0 && i < COUNT_OF(writes); i++) {
-        if (bytes_begin(path, bytes_text(writes[i])))
-            return true;
-    }
-    return false;
+    const struct rpc_traits *traits =
+        (method->flags & SYNOD_CALL_READS) == 0 ? rpc_traits_of(method->path) : NULL;
+    return traits != NULL && traits->kind == RPC_WRITE;
 }
 
 /* Starts, or continues, to count how long the request waits for its member. */

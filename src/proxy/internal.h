@@ -18,12 +18,10 @@ enum forwarding {
     FORWARD_MEMBER_LIST, /* a read whose response names the proxy */
 };
 
-#define FORWARD_PATH_MAX 96
-
 struct forwarded_method {
     enum forwarding forwarding;
     bool writes_keys; /* unless it is a read */
-    char path[FORWARD_PATH_MAX];
+    const char *path;
 };
 
 struct proxy_counts {

@@ -1,60 +1,23 @@
-/* The proxy's API. It has a member's methods and JSON routes; this table says which it forwards. */
+/* The proxy's API. It has a member's methods and JSON routes; net/rpc_methods.h says which it
+ * forwards. */
 #include "proxy/internal.h"
 
 #include "front/etcd/etcd.h"
 #include "front/synod/synod.h"
 
-struct rule {
-    const char *service;
-    const char *method; /* NULL: all others of the service */
-    enum forwarding forwarding;
-};
-
-/* The first match counts. Anything else concerns one particular member, or administers the cluster,
- * and is refused. So is Hold, whose pings would show only that the proxy is alive. */
-static const struct rule rules[] = {
-    {"etcdserverpb.KV", "Range", FORWARD_READ},
-    {"etcdserverpb.KV", "RangeStream", FORWARD_READ},
-    {"etcdserverpb.KV", "Txn", FORWARD_TXN},
-    {"etcdserverpb.KV", NULL, FORWARD_ONCE},
-    {"etcdserverpb.Watch", NULL, FORWARD_ONCE},
-    {"etcdserverpb.Lease", "LeaseTimeToLive", FORWARD_READ},
-    {"etcdserverpb.Lease", "LeaseLeases", FORWARD_READ},
-    {"etcdserverpb.Lease", NULL, FORWARD_ONCE},
-    {"etcdserverpb.Cluster", "MemberList", FORWARD_MEMBER_LIST},
-    {"etcdserverpb.Maintenance", "Status", FORWARD_READ},
-    {"etcdserverpb.Maintenance", "Alarm", FORWARD_ONCE},
-    {"etcdserverpb.Auth", "Authenticate", FORWARD_LOGIN},
-    {"etcdserverpb.Auth", "AuthStatus", FORWARD_READ},
-    {"etcdserverpb.Auth", "UserGet", FORWARD_READ},
-    {"etcdserverpb.Auth", "UserList", FORWARD_READ},
-    {"etcdserverpb.Auth", "RoleGet", FORWARD_READ},
-    {"etcdserverpb.Auth", "RoleList", FORWARD_READ},
-    {"etcdserverpb.Auth", NULL, FORWARD_ONCE},
-    {"v3lockpb.Lock", NULL, FORWARD_ONCE},
-    {"v3electionpb.Election", "Leader", FORWARD_READ},
-    {"v3electionpb.Election", NULL, FORWARD_ONCE},
-    {"synod.v1.Lock", "Hold", FORWARD_NEVER},
-    {"synod.v1.Lock", "List", FORWARD_READ},
-    {"synod.v1.Lock", NULL, FORWARD_ONCE},
-    {"synod.v1.Barrier", NULL, FORWARD_ONCE},
-    {"synod.v1.Stream", "Describe", FORWARD_READ},
-    {"synod.v1.Stream", NULL, FORWARD_ONCE},
-    {"synod.v1.Clock", NULL, FORWARD_READ},
-    {"synod.v1.Shard", "List", FORWARD_READ},
-    {"synod.Cluster", "Health", FORWARD_READ},
-    {"synod.Cluster", "Agreement", FORWARD_READ},
-    {"grpc.health.v1.Health", NULL, FORWARD_READ},
-};
-
-static enum forwarding forwarding_of(const char *service, const char *method)
+static enum forwarding forwarding_of(const struct proxy *proxy, const struct rpc_traits *traits)
 {
-    for (size_t i = 0; i < COUNT_OF(rules); i++) {
-        if (strcmp(rules[i].service, service) == 0 &&
-            (rules[i].method == NULL || strcmp(rules[i].method, method) == 0))
-            return rules[i].forwarding;
-    }
-    return FORWARD_NEVER;
+    if (traits->reach == RPC_MEMBER ||
+        (traits->reach == RPC_UNSHARDED && proxy->config.prefix.size > 0))
+        return FORWARD_NEVER;
+    /* The proxy looks into the messages of these. */
+    if (strcmp(traits->path, "/etcdserverpb.KV/Txn") == 0)
+        return FORWARD_TXN;
+    if (strcmp(traits->path, "/etcdserverpb.Auth/Authenticate") == 0)
+        return FORWARD_LOGIN;
+    if (strcmp(traits->path, "/etcdserverpb.Cluster/MemberList") == 0)
+        return FORWARD_MEMBER_LIST;
+    return traits->kind == RPC_READ ? FORWARD_READ : FORWARD_ONCE;
 }
 
 static void refuse(struct call *call, struct bytes message)
@@ -70,10 +33,8 @@ static void refuse(struct call *call, struct bytes message)
 static void add_method(struct front *front, const struct grpc_service *service,
                        const struct method *row)
 {
-    enum forwarding forwarding = forwarding_of(service->type->name, row->name);
-    if (proxy_of(front)->config.prefix.size > 0 &&
-        strcmp(service->type->name, "synod.v1.Stream") == 0)
-        forwarding = FORWARD_NEVER; /* streams do not move with a prefix */
+    const struct rpc_traits *traits = grpc_traits(service, row);
+    enum forwarding forwarding = forwarding_of(proxy_of(front), traits);
     const struct method relayed = {
         .name = row->name,
         .route = row->route,
@@ -92,7 +53,7 @@ static void add_method(struct front *front, const struct grpc_service *service,
     struct forwarded_method *entry = &proxy_of(front)->methods[method->number];
     entry->forwarding = forwarding;
     entry->writes_keys = strcmp(method->service, "etcdserverpb.KV") == 0;
-    (void)snprintf(entry->path, sizeof entry->path, "/%s/%s", method->service, method->name);
+    entry->path = traits->path;
 }
 
 static void *api_open(struct front *front)

@@ -9,6 +9,7 @@ import cluster
 import etcd_api as api
 import production
 import shards
+
 from proxy import Proxy
 
 

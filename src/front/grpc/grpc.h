@@ -30,6 +30,8 @@ struct grpc_service {
 /* For front_api.open. Client listeners then serve the services, their gateway and the pages, and
  * monitoring listeners only the pages. `pages` is a route table like http_page_routes. */
 void grpc_open(struct front *front, const struct http_route *pages, const char *api_version);
+/* The method's row in net/rpc_methods.h; NULL if it has none. */
+const struct rpc_traits *grpc_traits(const struct grpc_service *service, const struct method *row);
 /* Registers one method of a service. */
 struct method *grpc_add_method(struct front *front, const struct grpc_service *service,
                                const struct method *row);

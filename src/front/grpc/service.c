@@ -21,6 +21,13 @@ static void decode_request(struct call *call, struct bytes message)
         call_method(call)->request(call, request);
 }
 
+const struct rpc_traits *grpc_traits(const struct grpc_service *service, const struct method *row)
+{
+    char path[128];
+    (void)snprintf(path, sizeof path, "/%s/%s", service->type->name, row->name);
+    return rpc_traits_of(path);
+}
+
 struct method *grpc_add_method(struct front *front, const struct grpc_service *service,
                                const struct method *row)
 {
@@ -28,7 +35,7 @@ struct method *grpc_add_method(struct front *front, const struct grpc_service *s
     method->service = service->type->name;
     method->reword = service->reword;
     method->schema = protobuf_c_service_descriptor_get_method_by_name(service->type, row->name);
-    ensure(method->schema != NULL);
+    ensure(method->schema != NULL && grpc_traits(service, row) != NULL);
     if (method->request != NULL)
         method->message = decode_request;
     return method;

@@ -4,7 +4,7 @@
 #define SYNOD_FRONT_SERVER_DIRECT_H
 
 #include "front/server/load.h"
-#include "machine/fence.h"
+#include "machine/service.h"
 
 #define DIRECT_CLIENTS_MAX 16U /* further ones are not listed */
 

@@ -15,6 +15,7 @@
 #include "front/server/hosts.h"
 #include "front/server/server.h"
 #include "net/net.h"
+#include "net/rpc_methods.h"
 
 #include <stdatomic.h>
 
@@ -138,8 +139,6 @@ static inline enum limit limit_of_resource(enum resource resource)
 {
     return (enum limit)resource;
 }
-
-#define METHODS_MAX 144
 
 /* Statistics: of connections, which have no method, and of each method's calls. */
 enum io_stat {

@@ -269,6 +269,8 @@ static void show_plan(const struct restore *r)
             names(r, r->request->gone, ", "), apply->description.path);
     for (size_t i = 0; i < r->warnings.count; i++)
         remote_say(apply, "Warning: %s", r->warnings.of[i]);
+    if (r->found.referrals[0] != '\0')
+        remote_say(apply, "Warning: %s", r->found.referrals);
 }
 
 static bool confirm(const struct restore *r)
