@@ -263,6 +263,7 @@ enum sick_outcome {
 struct slow_quorum {
     struct sim_member *slow;         /* NULL: this run has none */
     const struct sim_member *leader; /* that must stay; NULL: any member may lead */
+    uint32_t survivors;
     uint32_t era;
     uint64_t fatals;      /* of the run, when it began */
     uint64_t slot;        /* the last that a leader has applied, */
@@ -403,6 +404,7 @@ bool sickness_write(struct sim *sim, struct sim_member *m);
 
 /* slow_quorum.c: like sickness_begin and sickness_watch */
 bool slow_quorum_begin(struct sim *sim, struct sim_member *leader);
+void slow_quorum_on_delivery(struct sim *sim, uint32_t from, uint32_t to);
 enum sick_outcome slow_quorum_watch(struct sim *sim);
 
 /* outage.c */

@@ -364,6 +364,7 @@ void network_deliver(struct sim *sim, void *at)
     trace_message(sim, TRACE_ARRIVE, packet->to, packet->from, head, packet->entry_size);
     sim->links[packet->from][packet->to].bytes_received += head.size + packet->entry_size;
     service_on_delivery(sim, packet->from, packet->to);
+    slow_quorum_on_delivery(sim, packet->from, packet->to);
     struct blob *entry = NULL;
     if (packet->has_entry)
         entry = blob_copy(&m->pool.mem,

@@ -65,6 +65,8 @@ bool sim_star(const struct sim *sim);
 bool sim_sick(const struct sim *sim);
 /* True while every quorum needs a slow disk (slow_quorum.c). */
 bool sim_slow_quorum(const struct sim *sim);
+/* When it last made progress; 0: this run has none. */
+uint64_t sim_slow_quorum_end(const struct sim *sim);
 /* True once that member has been starved of CPU, which pauses it again and again. */
 bool sim_was_starved(const struct sim *sim, uint32_t index);
 /* The time that all members together have spent in slow applies. */

@@ -48,8 +48,11 @@ bool slow_quorum_begin(struct sim *sim, struct sim_member *leader)
     uint64_t period = max_u64(sim->options.election_ns, SECONDS);
     slow->sickness = SICK_SLOW_DISK;
     slow->severity = draw_between(prng_of(sim), period * 5 / 4, 2 * period);
-    *q = (struct slow_quorum){
-        .slow = slow, .era = sim->newest.number, .fatals = sim->fatals, .progress_ns = sim->now};
+    *q = (struct slow_quorum){.slow = slow,
+                              .survivors = left,
+                              .era = sim->newest.number,
+                              .fatals = sim->fatals,
+                              .progress_ns = sim->now};
     sim->result->faults++;
     sim_trace(sim, slow->index, "slow quorum", left, slow->severity);
     for (uint32_t i = 0; i < sim->options.members; i++) {
@@ -74,6 +77,31 @@ static void note_segment_switch(struct sim *sim)
     q->switch_step = step;
 }
 
+/* A message that arrives after the hint makes a dead voter look alive until it times out. */
+void slow_quorum_on_delivery(struct sim *sim, uint32_t from, uint32_t to)
+{
+    struct slow_quorum *q = &sim->slow_quorum;
+    if (q->leader == &sim->members[to] && sim->members[from].state == MEMBER_DOWN &&
+        !sim->links[to][from].up)
+        q->leader = NULL;
+}
+
+/* A leader loses its quorum while a survivor that has changed its address is not connected. */
+static void note_links(struct sim *sim)
+{
+    struct slow_quorum *q = &sim->slow_quorum;
+    for (uint32_t i = 0; q->leader != NULL && i < sim->options.members; i++) {
+        if ((q->survivors >> i & 1) != 0 && i != q->leader->index &&
+            !(sim->links[i][q->leader->index].up && sim->links[q->leader->index][i].up))
+            q->leader = NULL;
+    }
+}
+
+uint64_t sim_slow_quorum_end(const struct sim *sim)
+{
+    return sim->slow_quorum.progress_ns;
+}
+
 enum sick_outcome slow_quorum_watch(struct sim *sim)
 {
     struct slow_quorum *q = &sim->slow_quorum;
@@ -87,6 +115,7 @@ enum sick_outcome slow_quorum_watch(struct sim *sim)
         q->progress_ns = sim->now;
     }
     note_segment_switch(sim);
+    note_links(sim);
     /* A killed leader or owner of slots is not replaced while it may be applying a slow entry. */
     const struct replica *judge = leader != NULL ? leader->replica : q->slow->replica;
     if (judge != NULL && (leader == NULL || judge->ops->owner != NULL) &&

@@ -420,6 +420,7 @@ bool lease_overdue(const struct workload *w, const struct truth_lease *truth)
     uint64_t from = max_u64(w->calm_ns, w->options->leader_pause_ns == 0 ? w->truth->lessor_ns : 0);
     if (truth->id >= 1 && truth->id <= w->leases_count && w->leases[truth->id - 1].asked_ns > from)
         from = w->leases[truth->id - 1].asked_ns;
+    from = max_u64(from, sim_slow_quorum_end(w->sim)); /* its commits stop the timers for long */
     from = truth->granted_ns > from ? truth->granted_ns : from;
     return w->calm && truth->slot_ended == 0 && sim_now(w->sim) > from + ttl + ttl / 8 + slack;
 }
