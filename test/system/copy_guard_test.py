@@ -201,6 +201,40 @@ def two_prefixes(t):
         t.expect("but the first cannot", "--prefix=old --replace", 1, "--overwrite")
 
 
+def emptied_by_clients(t):
+    t.expect("the first run", "", 0)
+    t.target.member.http.delete("kv/?recurse").json()
+    with t.source.client(t.port):
+        t.expect("keys that clients have deleted stay deleted", "", 1, "--overwrite")
+
+
+def used_while_unfinished(t):
+    running = t.begin()
+    running.process.kill()
+    t.source.reconnect()
+    t.source.put(t.port, "new0", b"v")
+    with t.source.client(t.port):
+        t.expect("a resumed run spares what clients have written", "", 1, "--overwrite")
+    t.check("so their data stays", t.has("new0"))
+
+
+def repeated_after_rebuild(t):
+    t.expect("the first run", "--replace", 0)
+    t.source.replace()
+    t.source.fill("new", 1)
+    t.source.reconnect()
+    t.expect("--replace refuses a rebuilt source, also with idle data", "--replace", 1, REPLACED)
+
+
+def resumed_mirror(t):
+    running = Command(t.run, f"copy-{next(names)}", *t.words("--rev=5"))
+    running.says("following")
+    t.source.put(t.port, "old0", b"v")
+    t.source.replace()
+    t.source.fill("new", 10)
+    t.stops("before its first event too", running, [REPLACED])
+
+
 def finished_then_rebuilt(t):
     t.expect("the first run", "", 0, "done")
     for count in 1, 3:  # below the revision of the switch, and at it
@@ -263,6 +297,10 @@ TABLE = {
     interrupted: [IMPORT, LIVE, MIRROR, ZOOKEEPER, CONSUL],
     repeated: [ZOOKEEPER, CONSUL],
     two_prefixes: [CONSUL],
+    emptied_by_clients: [CONSUL],
+    used_while_unfinished: [ZOOKEEPER, CONSUL],
+    repeated_after_rebuild: [ZOOKEEPER, CONSUL],
+    resumed_mirror: [MIRROR],
     finished_then_rebuilt: [LIVE],
     slow_link: [IMPORT, ZOOKEEPER, CONSUL],
     full_disk: [IMPORT, ZOOKEEPER, CONSUL],

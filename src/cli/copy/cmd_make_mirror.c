@@ -161,6 +161,8 @@ static enum exit_code mirror_run(struct mirror *mirror, const struct options *op
     copier_identify(c);
     if (from.revision == 0)
         from.revision = mirror_copy(mirror) + 1;
+    else
+        copier_recall(c, mirror->source);
     if (mirror->import.code != EXIT_CODE_OK)
         return mirror->import.code;
     mirror_report(mirror, "following the changes from revision", from.revision);

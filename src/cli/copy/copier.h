@@ -110,6 +110,8 @@ size_t change_size(const Mvccpb__KeyValue *kv);
 void copier_identify(struct copier *c);
 /* Remembers a key, or a deletion, that the source had at this revision. */
 void copier_witness(struct copier *c, const Mvccpb__KeyValue *kv, int64_t revision);
+/* Takes witnesses from that side's first keys, for a copy that begins after the first ones. */
+void copier_recall(struct copier *c, struct session *side);
 /* watcher_run for the source, which has answered before: waits for as long as it is away. */
 enum exit_code copier_watch(struct copier *c, struct synod_watch_options *options,
                             watcher_events_fn on_events, void *owner);

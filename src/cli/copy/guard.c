@@ -45,8 +45,9 @@ static const char *why_replaced(const struct evidence *evidence)
 {
     if (evidence->contradiction[0] != '\0')
         return evidence->contradiction;
-    return evidence->held > 0 && evidence->confirmed == 0 ? "has none of the data that was copied"
-                                                          : NULL;
+    return evidence->held > 0 && evidence->confirmed == 0
+               ? "has none of the data that this cluster has"
+               : NULL;
 }
 
 void guard_source(struct import *import, const struct evidence *evidence)
@@ -151,7 +152,13 @@ static void refuse_filled(struct import *import)
                       (const char *)import->path.data, after);
 }
 
-/* A rehearsal: no client depends on the data. */
+/* Who has made the entries differ. */
+static const char *culprit(const struct import *import)
+{
+    return import->earlier.unmarked ? "clients or the source have" : "clients have";
+}
+
+/* A rehearsal, or --overwrite. */
 static void announce_loss(struct import *import, const struct evidence *evidence, const char *why)
 {
     if (why != NULL)
@@ -160,9 +167,9 @@ static void announce_loss(struct import *import, const struct evidence *evidence
                       evidence->held, entries(import, evidence->held));
     if (evidence->changed)
         check_finding(import, FINDING_WARNING, "newer_data",
-                      "clients have changed this cluster's data since the last import: %" PRIu64
+                      "%s changed the data since the last import: %" PRIu64
                       " newer %s will be deleted or overwritten, and deletions will be undone",
-                      evidence->newer, entries(import, evidence->newer));
+                      culprit(import), evidence->newer, entries(import, evidence->newer));
     if (import->check.problems == 0 && isatty(STDIN_FILENO) == 1 &&
         !options_bool(import->options, "overwrite"))
         import_confirm(import, "nothing was written");
@@ -176,19 +183,19 @@ static void check_loss(struct import *import, const struct evidence *evidence)
     bool guarded = !options_bool(import->options, "overwrite");
     if (why == NULL && !evidence->changed)
         return;
-    bool used = guarded && is_in_use(import, &use);
-    if (guarded && why != NULL && (used || import->earlier.resumes || evidence->source_empty))
+    if (guarded && why != NULL)
         check_finding(import, FINDING_PROBLEM, "source_replaced",
                       "the source %s, so it was restored or replaced. This cluster may have the "
                       "only copy of that data: check where the source's address leads. " OVERWRITE,
                       why);
-    else if (used)
+    else if (guarded && is_in_use(import, &use))
         check_finding(import, FINDING_PROBLEM, "in_use",
-                      "clients have changed the data since the last import (%" PRIu64
-                      " newer %s), and %s. If they have switched over, do not import "
+                      "%s changed the data since the last import (%" PRIu64
+                      " newer %s), and %s. If clients have switched over, do not import "
                       "again. " OVERWRITE,
-                      evidence->newer, entries(import, evidence->newer), reason);
-    else if (guarded && !options_bool(import->options, "replace"))
+                      culprit(import), evidence->newer, entries(import, evidence->newer), reason);
+    else if (guarded && evidence->filled && !import->earlier.unmarked &&
+             !options_bool(import->options, "replace"))
         check_finding(import, FINDING_PROBLEM, "newer_data",
                       "clients have changed the data since the import was interrupted (%" PRIu64
                       " newer %s). To undo their changes, add --replace",
@@ -199,7 +206,8 @@ static void check_loss(struct import *import, const struct evidence *evidence)
 
 void guard_start(struct import *import, const struct evidence *evidence)
 {
-    bool repeats = evidence->filled && (import->earlier.finished || import->earlier.unfinished);
+    bool repeats = import->earlier.own ||
+                   (evidence->filled && (import->earlier.finished || import->earlier.unfinished));
     if (import->code != EXIT_CODE_OK)
         return;
     report_unfinished(import);

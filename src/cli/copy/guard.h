@@ -23,10 +23,9 @@ struct evidence {
     char contradiction[400]; /* the first sign that the source has another history; or empty */
 
     /* Only for guard_start. */
-    bool filled;       /* the target has entries at the path or prefix, */
-    bool changed;      /* which its clients have changed since an import, */
-    uint64_t newer;    /* and this many of them would be deleted or overwritten */
-    bool source_empty; /* it has no entries there */
+    bool filled;    /* the target has entries at the path or prefix, */
+    bool changed;   /* which its clients have changed since an import, */
+    uint64_t newer; /* and this many of them would be deleted or overwritten */
 };
 
 /* The text completes "the source ...". Only the first call counts. */

@@ -41,6 +41,17 @@ void copier_witness(struct copier *c, const Mvccpb__KeyValue *kv, int64_t revisi
     witness->fingerprint = kv->version != 0 ? fingerprint(kv) : 0;
 }
 
+void copier_recall(struct copier *c, struct session *side)
+{
+    struct pages pages = copier_pages(c, side, 0);
+    for (const Mvccpb__KeyValue *kv; (kv = copier_next(c, &pages)) != NULL;) {
+        copier_witness(c, kv, kv->mod_revision);
+        if (pages.taken == pages.page->n_kvs)
+            break;
+    }
+    pages_release(&pages);
+}
+
 /* --- Evidence --------------------------------------------------------------------------------- */
 
 /* After a compaction, only the current version of the key is left to compare. */

@@ -25,8 +25,12 @@ struct import_check {
 struct import_earlier {
     bool finished;
     bool unfinished;
-    bool resumes;  /* the unfinished one is of this path or prefix */
-    uint64_t mark; /* Consul: keys with a higher index were written after it had finished */
+    bool resumes; /* the unfinished one is of this path or prefix */
+
+    /* Only for Consul. */
+    uint64_t mark; /* keys with a higher index were written after the last run had ended */
+    bool own;      /* that run was of this prefix */
+    bool unmarked; /* it was killed, so any key may be its own or a client's; `mark` is 0 */
 };
 
 struct import {

@@ -5,13 +5,14 @@
  * A finished import leaves a lease of over 100 years. Consul's keys do not show whether the import
  * wrote them, so there the TTL encodes a mark: an index above all imported keys, and below all
  * later writes. One lease has the first mark, which holds for any prefix. Another has the last
- * import's, with a hash of its prefix. */
+ * run's, with a hash of its prefix. */
 #include "cli/copy/record.h"
 
 #include "cli/copy/check.h"
 
 #define MARK_HASHES 4096U
 #define SCOPE_HASHES (UINT64_C(1) << 30)
+#define LAST_MARK import_lease(IMPORT_FINISHED, FINISHED_CONSUL_LAST)
 #define TRIES 5
 
 static enum import_record unfinished(const struct import *import)
@@ -146,6 +147,23 @@ static uint64_t mark_of(int64_t ttl)
     return (uint64_t)(LEASE_TTL_MAX - ttl) / MARK_HASHES * RECORD_MARK_STEP;
 }
 
+static bool is_own_mark(const struct import *import, int64_t ttl)
+{
+    return ttl > 0 && ttl == mark_ttl(import, mark_of(ttl));
+}
+
+static void load_mark(struct import *import, int64_t first)
+{
+    struct import_earlier *earlier = &import->earlier;
+    int64_t last = granted_ttl(import, LAST_MARK);
+    earlier->own = is_own_mark(import, last) || is_own_mark(import, first);
+    earlier->unmarked = earlier->resumes && !is_own_mark(import, last);
+    earlier->mark = is_own_mark(import, last) ? mark_of(last)
+                    : earlier->unmarked       ? 0
+                    : first > 0               ? mark_of(first)
+                                              : UINT64_MAX;
+}
+
 void record_load(struct import *import)
 {
     struct import_earlier *earlier = &import->earlier;
@@ -156,11 +174,8 @@ void record_load(struct import *import)
     }
     int64_t first = granted_ttl(import, finished_lease(import));
     earlier->finished = first > 0;
-    earlier->mark = UINT64_MAX;
-    if (import->consul && earlier->finished) {
-        int64_t last = granted_ttl(import, import_lease(IMPORT_FINISHED, FINISHED_CONSUL_LAST));
-        earlier->mark = mark_of(last == mark_ttl(import, mark_of(last)) ? last : first);
-    }
+    if (import->consul)
+        load_mark(import, first);
     import->replaces =
         !import->etcd && (earlier->resumes || options_bool(import->options, "replace") ||
                           options_bool(import->options, "overwrite"));
@@ -192,9 +207,20 @@ void record_lift(struct import *import, struct record_leases *leases)
     }
 }
 
+void record_put_back(struct import *import, const struct record_leases *leases)
+{
+    enum exit_code code = import->code;
+    import->code = EXIT_CODE_OK;
+    for (size_t i = 0; i < leases->count; i++)
+        (void)lease_grant(import, leases->ids[i], leases->ttls[i]);
+    import->code = code;
+}
+
 static void record_begin(struct import *import)
 {
     import->recorded = true;
+    if (import->consul) /* this run's keys will be above it */
+        lease_revoke(import, LAST_MARK);
     for (uint32_t slot = 0; going(import) && slot < IMPORT_SLOTS; slot++) {
         int64_t id = import_lease(unfinished(import), slot);
         if (lease_grant(import, id, scope_ttl(import)) ||
@@ -229,13 +255,16 @@ static void replace(struct import *import, int64_t id)
     (void)lease_grant(import, id, mark_ttl(import, import->mark));
 }
 
+void record_mark(struct import *import)
+{
+    replace(import, LAST_MARK);
+}
+
 void record_finish(struct import *import)
 {
     /* An import from etcd that has copied nothing leaves a cluster that can still take any. */
     if (import->etcd ? import->zxid > 1 : !import->earlier.finished || scope_of(import).size == 0)
         replace(import, finished_lease(import));
-    if (import->consul)
-        replace(import, import_lease(IMPORT_FINISHED, FINISHED_CONSUL_LAST));
     for (uint32_t slot = 0; slot < IMPORT_SLOTS; slot++) {
         int64_t id = import_lease(unfinished(import), slot);
         int64_t ttl = granted_ttl(import, id);

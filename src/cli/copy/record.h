@@ -23,9 +23,13 @@ bool record_finds_leases(struct import *import);
  * `leases`, for the mover to set again once the target is receiving. */
 void record_check_none(struct import *import);
 void record_lift(struct import *import, struct record_leases *leases);
+/* If the target has not begun to receive. It also works after a failure. */
+void record_put_back(struct import *import, const struct record_leases *leases);
 /* The first call, after the checks, creates the record. Later ones fail the import if that is gone,
  * so that a forgotten run does not overwrite what clients have written since the switch. */
 void record_before_write(struct import *import);
+/* Records import->mark, at the end of a run from Consul. */
+void record_mark(struct import *import);
 /* Call it after the last write, and after the comparison. */
 void record_finish(struct import *import);
 

@@ -28,7 +28,6 @@ struct survey {
     uint64_t packet_bytes_max; /* of the cluster's ZooKeeper clients; 0: unknown */
     bool skips_acls;           /* the cluster does */
 
-    bool has_nodes; /* besides the built-in and the ephemeral ones */
     uint64_t bytes;
     uint64_t largest_bytes;
     struct znode_key largest;
@@ -181,7 +180,6 @@ void survey_node(struct survey *s, const struct znode_op *op)
     struct import *import = s->import;
     uint64_t request_bytes = import_node_bytes(op);
     import->read++;
-    s->has_nodes |= op->mode != ZNODE_EPHEMERAL && !znode_permanent(op->path);
     if (op->mode == ZNODE_EPHEMERAL && !s->source->sessions) {
         tally_if(&s->ephemeral, true, op->path);
         return;
@@ -295,7 +293,6 @@ bool survey_tree(struct import *import, const struct survey_source *source)
         source->identify(source->owner, &evidence, audits);
     else if (audits)
         survey_audit(import, source, &evidence);
-    evidence.source_empty = !s.has_nodes;
     report_all(&s);
     arena_release(&s.arena);
     guard_start(import, &evidence);

@@ -235,13 +235,7 @@ static void recall_source(struct mover *m)
     struct copier *c = &m->copier;
     if (c->request.upto <= 1 || c->identity.witnesses[0].revision != 0)
         return;
-    struct pages ours = copier_pages(c, m->target, 0);
-    for (const Mvccpb__KeyValue *kv; (kv = copier_next(c, &ours)) != NULL;) {
-        copier_witness(c, kv, kv->mod_revision);
-        if (ours.taken == ours.page->n_kvs)
-            break;
-    }
-    pages_release(&ours);
+    copier_recall(c, m->target);
     c->identity.revision = c->request.upto;
     c->identity.generation = 0;
 }

@@ -68,7 +68,8 @@ static void check_direct_clients(struct mover *m)
     if (list.size > 0)
         check_finding(&m->import, FINDING_HAZARD, "direct_clients",
                       "these clients use the prefix directly, and will get errors unless they use "
-                      "libsynod or synod's commands: %s%s. Move them to `synod proxy --prefix`",
+                      "libsynod or a synod command other than make-mirror: %s%s. Move them to "
+                      "`synod proxy --prefix`",
                       names + 2, list.truncated ? "..." : "");
     if (silent.text[0] != '\0' || later.text[0] != '\0')
         check_finding(&m->import, FINDING_WARNING, "not_checked",

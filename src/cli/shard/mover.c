@@ -327,6 +327,7 @@ enum exit_code mover_run(struct mover *m, const char *advice)
     catch_signals();
     m->copier.stop = &interrupted;
     run_rounds(m);
+    record_put_back(&m->import, &m->lifted);
     enum exit_code code = mover_explain(m);
     if (code == EXIT_CODE_OK) {
         import_report(&m->import, "done", "");

@@ -219,6 +219,20 @@ static void set_mark(struct copy *c)
     request.index = c->import->mark =
         min_u64((c->index / RECORD_MARK_STEP + 1) * RECORD_MARK_STEP, CONSUL_INDEX_MAX);
     call(c, &rpc_raise_index, &request.base);
+    record_mark(c->import);
+}
+
+/* Then the run that resumes can tell this run's keys from what clients write meanwhile. */
+static void mark_after_failure(struct copy *c)
+{
+    struct import *import = c->import;
+    enum exit_code code = import->code;
+    if (import->superseded || import->session->rpc.status.code != GRPC_OK)
+        return;
+    import->code = EXIT_CODE_OK;
+    scan(c, note_existing);
+    set_mark(c);
+    import->code = code;
 }
 
 /* --- Identifying the source ------------------------------------------------------------------- */
@@ -438,7 +452,7 @@ static void check_existing(struct copy *c)
         memcpy(&stored, row.value.data, sizeof stored);
         bool listed = keyspace_get(c->names, row.key, &(struct bytes){0});
         bool newer = stored.modify_index > import->earlier.mark;
-        evidence->held += !newer || listed;
+        evidence->held += !newer || listed || import->earlier.unmarked;
         evidence->confirmed += listed;
         evidence->newer += newer && !listed;
         if (!listed && import->check.compares) {
@@ -465,8 +479,9 @@ static void check_source(struct copy *c)
     struct import *import = c->import;
     struct evidence *evidence = &c->evidence;
     evidence->filled = keyspace_rows(c->stored) > 0;
-    evidence->changed = evidence->newer > 0 ||
-                        (c->lacks_keys && c->index > 0 && c->index - 1 > import->earlier.mark);
+    evidence->changed =
+        evidence->newer > 0 || (c->lacks_keys && !import->earlier.unmarked && c->index > 0 &&
+                                c->index - 1 > import->earlier.mark);
     if (import->earlier.resumes && !options_bool(import->options, "replace") &&
         2 * evidence->confirmed < evidence->held)
         evidence_contradict(evidence, "lacks most of the keys that were copied");
@@ -573,6 +588,8 @@ static void run(struct copy *c)
                         ROUNDS_MAX);
         import_report(import, "copying", "The source has changed. Reading it again.\n");
     }
+    if (!going(c))
+        mark_after_failure(c);
     verify(c);
     set_mark(c);
     if (!going(c) && !import->superseded && !import->refused)
