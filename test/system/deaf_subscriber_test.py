@@ -55,7 +55,13 @@ def test(run):
     fill(os.path.join(follower.data, "filler"))
     publish(leader, 40)
     closed_without_gap(check, "a full disk closes the connection", deaf)
-    check.equal("and ends the watch", watch.code(), grpc.StatusCode.UNAVAILABLE)
+    check.equal("and ends the watch", (watch.code(), watch.details()), (grpc.StatusCode.UNAVAILABLE, "etcdserver: no leader"))
+    check("the log gives the true reason", "this member has a leader, but its disk" in follower.log_tail(1000))
+    said = subprocess.run([run.binary, "get", "app/k", "--endpoints", follower.client_url, *made.client_flags()],
+                          env=run.environment(), capture_output=True, text=True, check=False)
+    check("so does a command", said.returncode == 4 and "disk is full" in said.stderr, said)
+    page = cluster.http_get(follower.client_url + "/readyz", 60)[1]
+    check("and /readyz", "linearizable_read failed: the disk is full" in page, page)
     check.equal("the leader's subscriber has every message", [int(steady.read()[-1]) for _ in range(80)], 2 * list(range(40)))
 
     os.remove(os.path.join(follower.data, "filler"))

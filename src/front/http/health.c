@@ -43,11 +43,14 @@ static const char *alarm_problem(struct http_pages *pages, struct bytes query)
 }
 
 /* Any other failure of the read is reported as a timeout. */
-static const char *read_problem(const struct error_texts *errors, enum status status)
+static const char *read_problem(const struct http_pages *pages, enum status status)
 {
+    if (front_blames_disk(pages->front, status))
+        return "the disk is full, so this member has fallen behind";
     bool named = status == STATUS_CORRUPT || status == STATUS_STOPPED ||
                  status == STATUS_INSTALLING || status == STATUS_CATCHING_UP;
-    return status == STATUS_OK ? NULL : errors->of_status(named ? status : STATUS_TIMEOUT).text;
+    return status == STATUS_OK ? NULL
+                               : pages->errors->of_status(named ? status : STATUS_TIMEOUT).text;
 }
 
 static const char *check_problem(struct http_pages *pages, const struct replica_status *status,
@@ -63,12 +66,12 @@ static const char *check_problem(struct http_pages *pages, const struct replica_
     case CHECK_SERIALIZABLE_READ:
         if (status->installing ||
             status->catching_up) /* a restart would only repeat the transfer */
-            return readiness ? read_problem(pages->errors, front_readable(pages->front)) : NULL;
+            return readiness ? read_problem(pages, front_readable(pages->front)) : NULL;
         if (status->diverged && !readiness) /* after a restart it could serve its wrong state */
             return NULL;
         return status->serving ? NULL : pages->errors->of_refusal(REFUSAL_UNKNOWN_COMMAND).text;
     case CHECK_LINEARIZABLE_READ:
-        return read_problem(pages->errors, read);
+        return read_problem(pages, read);
     case CHECK_PEER_LINKS:
         return monitor == NULL || monitor_check_links(monitor, scratch) ? NULL : scratch->data;
     default:
@@ -157,7 +160,7 @@ static unsigned write_health(struct http_pages *pages, struct bytes query, enum 
         buffer_print(out, "{\"health\":\"false\",\"reason\":\"%s\"}\n", problem);
     else if (read != STATUS_OK)
         buffer_print(out, "{\"health\":\"false\",\"reason\":\"RANGE ERROR:%s\"}\n",
-                     read_problem(pages->errors, read));
+                     read_problem(pages, read));
     else
         buffer_text(out, "{\"health\":\"true\",\"reason\":\"\"}");
     return pages->health.holds ? 200 : 503;

@@ -211,6 +211,8 @@ void front_io_ended(struct front *front, struct io_thread *io);
 const struct replica_status *front_status(struct front *front);
 /* Has no leader been known for longer than an election takes? */
 bool front_leaderless(struct front *front);
+/* Did a request end with NO_LEADER only because a full disk keeps this member behind? */
+bool front_blames_disk(struct front *front, enum status status);
 bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind kind);
 /* Has this member's state diverged, or does it have a CORRUPT alarm? */
 bool front_corrupt(struct front *front);

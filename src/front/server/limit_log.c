@@ -39,6 +39,9 @@ static const struct {
     [LIMIT_MISSED_MESSAGES] = {"missed-messages",
                                "closed a Redis subscriber's connection: this member has caught up "
                                "from a snapshot, which holds no published messages"},
+    [LIMIT_BEHIND] = {"behind",
+                      "ended a waiting call with \"no leader\", so that its client tries another "
+                      "member: this member has a leader, but its disk is full or hangs"},
     [LIMIT_PIPELINE] = {"pipeline", "closed a client connection: it pipelined too many HTTP/1.1 "
                                     "requests; wait for responses before sending more"},
     [LIMIT_RESETS] = {"stream-resets", "closed a client connection: it cancelled too many calls "

@@ -23,6 +23,12 @@ bool front_leaderless(struct front *front)
                                                                   3 * status->election_ns);
 }
 
+bool front_blames_disk(struct front *front, enum status status)
+{
+    return status == STATUS_NO_LEADER && front_status(front)->leader != 0 &&
+           front_status(front)->journal.full;
+}
+
 bool front_has_alarm(const struct front *front, uint64_t member, enum alarm_kind kind)
 {
     uint32_t count;
@@ -122,17 +128,33 @@ static bool is_behind(struct front *front)
     return front->behind;
 }
 
+/* Clients move to another member only after "no leader". etcd's compare the whole text, and the
+ * `synod` command only its start. */
+static void fail_behind(struct call *call)
+{
+    call_log_limit(call, LIMIT_BEHIND);
+    if (call->stream.session->of_operator)
+        call_fail(call, (struct failure){GRPC_UNAVAILABLE,
+                                         "etcdserver: no leader can be followed by this member, "
+                                         "because its disk is full or hangs"});
+    else
+        call_fault(call, FAULT_NO_LEADER);
+}
+
 /* A client that only waits for events sends no request that could fail. So its call is failed here
  * if it needs a leader and this member follows none, or if it is a whole connection (`raw`) whose
  * user must log in again. */
 static void on_leader_check(struct timer *timer)
 {
     struct front *front = container_of(timer, struct front, leader_timer);
-    bool leaderless = front_leaderless(front) || is_behind(front);
+    bool leaderless = front_leaderless(front);
+    bool behind = !leaderless && is_behind(front);
     list_each (at, &front->listening) {
         struct call *call = container_of(at, struct call, listening);
         if (leaderless && call->needs_leader)
             call_fault(call, FAULT_NO_LEADER);
+        else if (behind && call->needs_leader)
+            fail_behind(call);
         else if (call_method(call)->raw)
             (void)call_passes(call, access_any_user(call));
     }
