@@ -203,7 +203,10 @@ static enum exit_code promote(struct change *change)
     Etcdserverpb__MemberPromoteRequest request = ETCDSERVERPB__MEMBER_PROMOTE_REQUEST__INIT;
     request.id = change->member->id;
     request.synod_era = change->era;
-    return carry_out(change, &rpc_member_promote, &request.base, "promoted");
+    enum exit_code code = carry_out(change, &rpc_member_promote, &request.base, "promoted");
+    if (strstr(change->session->rpc.status.message, "not supported for learner") != NULL)
+        fputs("A learner cannot promote itself. Pass a voting member in --endpoints.\n", stderr);
+    return code;
 }
 
 /* The server cannot check the era of an update, so this reads it just before. */

@@ -159,6 +159,11 @@ static uint32_t read_urls(char *const *texts, size_t count, struct bytes urls[AD
 
 /* --- Changes ----------------------------------------------------------------------------------*/
 
+/* Only a peer can tell that a learner has caught up. This is the answer of etcd's learners, after
+ * which its Go client tries another endpoint. */
+static const struct failure own_promotion = {GRPC_FAILED_PRECONDITION,
+                                             "etcdserver: rpc not supported for learner"};
+
 /* The change is committed. A read then shows that the new configuration works. A member that has
  * removed itself can no longer read, and answers at once. */
 static void on_change_chosen(struct request *request, enum status status,
@@ -169,6 +174,9 @@ static void on_change_chosen(struct request *request, enum status status,
     bool adds = change->verb == MEMBER_ADD || change->verb == MEMBER_ADD_LEARNER;
     if (status != STATUS_OK) {
         call_fail(call, status == STATUS_INVALID ? bad_urls : failure_of_status(status));
+    } else if (result->refusal == REFUSAL_MEMBER_BEHIND &&
+               change->id == front_status(call->front)->member) {
+        call_fail(call, own_promotion);
     } else if (result->refusal != REFUSAL_NONE) {
         call_refuse(call, result->refusal);
     } else if (change->verb == MEMBER_REMOVE && change->id == front_status(call->front)->member) {
