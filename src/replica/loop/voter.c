@@ -168,7 +168,8 @@ void voter_tick(struct replica *r, uint64_t now)
     if (!r->engine_started && recovery_may_start_engine(r, now))
         replica_start_engine(r);
     if (handshake_retry(r, now)) {
-        voter_warn(r, now);
+        if (!download_blocks_fetch(r)) /* peers in a later configuration would look absent */
+            voter_warn(r, now);
         if (awaits_slot && !replica_crowded(r))
             proposals_announce(r); /* an idle log would never reach that slot */
     }

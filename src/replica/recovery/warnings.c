@@ -87,7 +87,8 @@ static const char *lost_text(const struct replica *r, member_set *silent)
     const struct identity *identity = r->config.identity;
     if (machine_slot(r->machine) != 0 || identity->members_count == identity->initial_members)
         return "this member has lost data, and cannot vote until these members answer or a quorum "
-               "of intact members restores its vote; start them";
+               "of intact members restores its vote; start those that are down, unless they "
+               "were removed";
     *silent = 0;
     return "this member has lost data, and cannot vote until it has caught up: start all current "
            "members, and see synod status";
