@@ -112,6 +112,9 @@ def live_import(run: cluster.Run, check: cluster.Checks) -> None:
     running.says(WAITING)
     cluster.wait_until("the status is degraded", lambda: "a live import from etcd is unfinished" in cluster.http_get(
         f"http://{target.members[0].endpoint}/status.json")[1])
+    status = Command(run, "status", "status", "--endpoints", target.members[0].endpoint)
+    status.process.wait(60)
+    check.equal("and shows the import once", status.output().count("\n! "), 1)
     source.cluster.start()
     running.ends(check, "a live import waits too", 0, "done")
     check.equal("and copies the keys", keys(target.members[0]), [b"a"])

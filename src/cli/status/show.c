@@ -313,6 +313,17 @@ static void print_health(const json_t *health, const char *text, FILE *out)
     fputs(coloured ? "\033[0m" : "", out);
 }
 
+/* A live import is a warning of the health status, and also the only one of `shards`. */
+static bool shows_live_import(const json_t *document)
+{
+    const json_t *warnings = json_object_get(json_object_get(document, "verdict"), "findings");
+    const json_t *own = json_object_get(json_object_get(document, "shards"), "own");
+    bool found = false;
+    for (size_t i = 0; i < json_array_size(warnings); i++)
+        found |= strcmp(field_text(json_array_get(warnings, i), "kind"), "import unfinished") == 0;
+    return found && strcmp(field_text(own, "state"), "receiving") == 0;
+}
+
 static void print_cluster(struct survey *survey, FILE *out)
 {
     const json_t *members = json_object_get(survey_document(survey), "members");
@@ -323,7 +334,8 @@ static void print_cluster(struct survey *survey, FILE *out)
     print_compression(members, out);
     print_summary(json_object_get(survey->best, "summary"), out);
     shards_print(shards, COLUMNS, out);
-    print_warnings(json_object_get(shards, "findings"), out);
+    if (!shows_live_import(survey->best))
+        print_warnings(json_object_get(shards, "findings"), out);
     print_consul(survey, out);
     print_unanswered(survey, members, out);
     print_warnings(json_object_get(survey->best, "notices"), out);

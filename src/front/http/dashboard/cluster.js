@@ -123,7 +123,8 @@ function showShards(shards) {
       pill(state == "active" || state == "dropped" ? "healthy" : "degraded", state),
       make("div", {}, `${meanings[state]} cluster ${cluster_id}`, make("div", {}, make("small", {}, endpoints.join(", "))))].map(cell => make("td", {}, cell));
   }));
-  showFindings($("steps"), shards.findings);
+  const importing = shown.verdict.findings.some(({kind}) => kind == "import unfinished");  // it is shown at the top
+  showFindings($("steps"), shards.findings.filter(({kind}) => !importing || kind != "receiving"));
 }
 
 function showCluster() {
