@@ -33,7 +33,7 @@ struct load {
 
 struct monitor {
     struct monitor_config config;
-    char identity_path[PATH_MAX];
+    struct disk_check *disk_check;
     char directory[PATH_MAX]; /* absolute */
     uint64_t process;         /* random, so that clients can tell two stores with one ID apart */
     uv_timer_t timer;
@@ -88,6 +88,12 @@ void archives_open(struct monitor *m);
 /* Adds the archive in the member's own report, or forgets all if the archiver is retired. */
 void archives_update(struct monitor *m);
 void archives_close(struct monitor *m);
+
+/* disk_check.c: sets `directory_lost` and `disk_low` in the member's own report. */
+void disk_check_open(struct monitor *m);
+/* Does nothing while the previous check runs. */
+void disk_check_start(struct monitor *m);
+void disk_check_close(struct monitor *m);
 
 /* ready.c: calls `on_linked` once the wait for links is over. */
 void ready_tick(struct monitor *m);

@@ -6,11 +6,8 @@
 #include "service/shard/command.h"
 #include "store/import_leases.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/vfs.h>
-#include <unistd.h>
 
 #define TICK_MS 100
 #define BUCKET_FIRST_US UINT64_C(100)
@@ -181,18 +178,6 @@ static void measure_growth(struct monitor *m)
     own->quota_full_in_s = forecast_full_in_s(&m->forecast, own);
 }
 
-/* The log is allocated in advance, so the journal notices a full disk only at its next segment. A
- * file system without a fixed number of blocks or inodes reports a total of 0. */
-static bool is_disk_low(const char *path)
-{
-    struct statfs disk;
-    if (statfs(path, &disk) != 0)
-        return false;
-    uint64_t free_mib = (uint64_t)disk.f_bavail * (uint64_t)disk.f_frsize >> 20;
-    return (disk.f_blocks != 0 && free_mib < DISK_LOW_MIB) ||
-           (disk.f_files != 0 && disk.f_ffree == 0);
-}
-
 static void measure(struct monitor *m, uint64_t elapsed_ms)
 {
     const struct replica_status *status = &m->status;
@@ -207,10 +192,7 @@ static void measure(struct monitor *m, uint64_t elapsed_ms)
     own->write_p99_us =
         writes > 0 ? percentile_us(status->counts.commit_ns.buckets, m->commits, 99) : 0;
     own->writes = (writes * 1000 + elapsed_ms / 2) / elapsed_ms;
-    /* Checked every second, the path stays in the kernel's cache, so a slow disk cannot block
-     * this. */
-    own->directory_lost = access(m->identity_path, F_OK) != 0 && errno == ENOENT;
-    own->disk_low = is_disk_low(m->identity_path);
+    disk_check_start(m);
     uint64_t dropped = m->config.log_lines_dropped();
     if (dropped != m->log_dropped)
         m->log_dropped_ns = replica_now(m->config.replica);
@@ -502,6 +484,7 @@ static uint64_t summary_hash(const struct monitor *m)
     uint64_t sum = hash_fold(m->own.differing_peers, m->own.leader * 2 + m->own.votes);
     sum = hash_fold(sum, m->own.installing * 4 + m->own.catching_up * 2 + m->own.diverged);
     sum = hash_fold(sum, m->own.limits_digest * 4 + m->own.lost * 2 + m->own.bootstrapping);
+    sum = hash_fold(sum, m->own.directory_lost);
     sum = hash_fold(hash_fold(sum, m->own.limits_hit), m->own.failed_trials);
     sum = hash_fold(sum, m->own.snapshot_sequence * 4 + m->own.archive_state);
     for (enum port port = 0; port < PORTS; port++)
@@ -671,7 +654,7 @@ struct monitor *monitor_open(const struct monitor_config *config)
         m->stamp[0] != '\0' && !bytes_begin(bytes_text(m->stamp), bytes_text("helm-"));
     m->view.expects_archiver = config->expects_archiver;
     m->own.set_aside = config->set_aside;
-    (void)snprintf(m->identity_path, sizeof m->identity_path, "%s/identity", config->directory);
+    disk_check_open(m);
     m->view.directory = realpath(config->directory, m->directory);
     m->process = config->world->ops->random(config->world);
     (void)bytes_to_string(bytes_text(SYNOD_VERSION), m->own.version, sizeof m->own.version);
@@ -692,5 +675,6 @@ static void on_closed(uv_handle_t *timer)
 void monitor_close(struct monitor *m)
 {
     archives_close(m);
+    disk_check_close(m);
     uv_close((uv_handle_t *)&m->timer, on_closed);
 }

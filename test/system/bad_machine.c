@@ -1,10 +1,12 @@
 /* Preloaded into a member or an archiver: its disk is slow while the file $BAD_DISK exists,
+ * statfs hangs while $BAD_STATFS does,
  * and its wall clock is wrong while $BAD_CLOCK does: by the seconds in that file, or else by 90. */
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
+#include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -19,6 +21,13 @@ int fdatasync(int file)
     if (is_on("BAD_DISK"))
         usleep(300000);
     return (int)syscall(SYS_fdatasync, file);
+}
+
+int statfs(const char *path, struct statfs *found)
+{
+    while (is_on("BAD_STATFS"))
+        usleep(10000);
+    return (int)syscall(SYS_statfs, path, found);
 }
 
 static long clock_error(void)

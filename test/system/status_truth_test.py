@@ -1,9 +1,10 @@
 #!/usr/bin/python3
-"""Readiness and the status are true with a missing link, a nearly full or slow disk, stalled retention and wrong clocks."""
+"""Readiness and the status are true with a missing link, a bad disk, a download, stalled retention and wrong clocks."""
 import contextlib
 import json
 import os
 import pathlib
+import shutil
 import socket
 import subprocess
 import sys
@@ -12,6 +13,7 @@ import time
 import archives
 import cluster
 import etcd_api as api
+import production
 import s3_mock
 from outlook_test import logged
 
@@ -108,6 +110,59 @@ def slow_disk(run, check):
     made.stop()
 
 
+def hung_file_system(run, _):
+    switch = pathlib.Path(run.folder, "statfs-hangs")
+    made = archives.start_member(run, archives.bad_machine(run, BAD_STATFS=str(switch)), name="hung")
+    member, = made.members
+    switch.touch()
+    end = time.monotonic() + 3  # it looks at its disk every second
+    while time.monotonic() < end:
+        member.api.Range(api.RangeRequest(key=b"k"), timeout=20)
+    switch.unlink()
+    cluster.say("  ok      a member serves while statfs hangs")
+    made.stop()
+
+
+def synod(run, made, member, *words):
+    done = subprocess.run([run.binary, *words, "--endpoints", member.client_url, *made.client_flags(production.ROOT)],
+                          env=run.environment(), capture_output=True, text=True, check=False)
+    return done.stdout + done.stderr
+
+
+def download(run, check):
+    """A member without data has the first configuration, so it keeps no handshake of its peers until it has the snapshot."""
+    made = run.cluster(name="download", proxied=True, extra=["--snapshot-count=20"]).start()
+    source, other, empty = made.members
+    made.make_leader(source)
+    empty.stop()
+    shutil.rmtree(empty.data)
+    synod(run, made, source, "member", "rank", other.name, "0")
+    for number in range(200):
+        source.api.Put(api.PutRequest(key=b"%d" % (number % 8), value=os.urandom(1000000)), timeout=60)
+    for peer in source, other:
+        made.proxy.slow(peer.name, empty.name, rate=500000)
+    empty.start()
+    cluster.wait_until("the download begins", lambda: logged(empty, "receiving a snapshot"))
+    before = logged(empty, "has lost data")
+    time.sleep(7)  # the warning is repeated every 5 s
+    check.equal("it does not ask for the peers to be started", logged(empty, "has lost data"), before)
+    made.proxy.heal()
+    made.stop()
+
+
+def own_promotion(run, check):
+    made = run.cluster(size=1, name="learner", spare=1).start()
+    voter, learner = made.machines
+    made.add(learner, learner=True)
+    learner.start()
+    cluster.wait_until("it has caught up", lambda: logged(learner, "ready to serve"))
+    said = synod(run, made, learner, "member", "promote", learner.name)
+    check("a learner refers its own promotion to a voter", "not supported for learner" in said and "--endpoints" in said, said)
+    cluster.wait_until("which accepts it", lambda: "promoted" in synod(run, made, voter, "member", "promote", learner.name), pause=0.2)
+    learner.stop()
+    made.stop()
+
+
 def stalled_retention(run, _):
     made, server = run.cluster(size=1, name="retention").start(), s3_mock.Server()
     server.users["id"] = "secret", None
@@ -160,7 +215,7 @@ def wrong_clocks(run, check):
 
 def test(run):
     check = cluster.Checks()
-    for part in (readiness, low_disk, slow_disk, stalled_retention, wrong_clocks):
+    for part in (readiness, low_disk, slow_disk, hung_file_system, download, own_promotion, stalled_retention, wrong_clocks):
         part(run, check)
     check.finish()
 
