@@ -72,7 +72,7 @@ static const char *state_of(const struct view *view, const struct cluster_health
     }
     if (health->alive & MEMBER_BIT(index))
         return "up";
-    return view->set_aside && view->grown ? "unknown" : "silent"; /* it may have been removed */
+    return health_is_blind(view) ? "unknown" : "silent"; /* it may have been removed */
 }
 
 static json_t *member_of(const struct monitor *m, uint32_t index)

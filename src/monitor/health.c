@@ -299,6 +299,19 @@ static void say_remedy(struct observer *observer, const struct cluster_health *h
                    view->members[view->self].name);
         return;
     }
+    member_set cut = apart & ~stopped; /* they run, and need another remedy */
+    if (cut != 0 && stopped != 0) {
+        if (is_quorum(observer, present | stopped)) {
+            apart = stopped;
+        } else if (is_quorum(observer, present | cut)) {
+            apart = cut;
+            stopped = 0;
+        } else {
+            text_print(text, "reconnect %s, and ", view_names(view, cut, " and ").text);
+            present |= cut;
+            apart = stopped;
+        }
+    }
     text_add(text, apart == 0                        ? "repair "
                    : stopped == 0                    ? "reconnect "
                    : (stopped & ~answering) == apart ? "start "
@@ -338,7 +351,7 @@ static bool say_without_cluster(struct observer *observer, struct cluster_health
                                 struct text *text)
 {
     const struct view *view = observer->view;
-    if (view->set_aside && view->grown && view->wait.state != REPLICA_REMOVED) {
+    if (health_is_blind(view) && view->wait.state != REPLICA_REMOVED) {
         health_warn_set_aside(view, health);
         text_add(text,
                  "Not serving: this member's data was set aside, so it cannot judge the cluster");

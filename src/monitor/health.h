@@ -173,6 +173,8 @@ struct span span_of_age(uint64_t age_ms);
 int health_find_survivor(const struct view *view, const struct cluster_health *health);
 /* True if no voter can vote again, and the only data left is in damaged/ directories. */
 bool health_is_set_aside(const struct view *view);
+/* True if the observer's data was set aside, and the members may differ from those it knows. */
+bool health_is_blind(const struct view *view);
 /* For a cluster that does not serve: says how to recover from damaged/, if a member has files
  * there. */
 void health_warn_set_aside(const struct view *view, struct cluster_health *health);

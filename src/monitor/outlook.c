@@ -88,21 +88,23 @@ static void warn_of_low_quota(const struct view *view, uint64_t percent,
 {
     member_set full = 0;
     bool all = true;
+    bool nearly = percent < 100;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         const struct report *report = &view->members[i].report;
         if (!view->members[i].reported || report->quota_bytes == 0)
             continue;
-        if (report->store_bytes * 100 / report->quota_bytes >= QUOTA_WARNING_PERCENT)
+        if (report->store_bytes * 100 / report->quota_bytes >=
+            (nearly ? QUOTA_WARNING_PERCENT : 100))
             full |= MEMBER_BIT(i);
         else
             all = false;
     }
     health_warn(health, "low quota", 0,
-                "the quota is nearly full%s%s: %" PRIu64
-                "%% is used, and writes to znodes, streams "
+                "the quota is %sfull%s%s: %" PRIu64 "%% is used, and writes to znodes, streams "
                 "and queues are refused if they would take the store above %d%%\n%s",
-                all ? "" : " on ", all ? "" : view_names(view, full, " and ").text, percent,
-                QUOTA_BULK_PERCENT, quota_remedy(view));
+                nearly ? "nearly " : "", all ? "" : " on ",
+                all ? "" : view_names(view, full, " and ").text, percent, QUOTA_BULK_PERCENT,
+                quota_remedy(view));
 }
 
 void health_find_quota(const struct view *view, struct cluster_health *health)

@@ -73,6 +73,14 @@ bool health_is_set_aside(const struct view *view)
            is_lost_for_good(view, &leaderless) && health_find_survivor(view, &leaderless) < 0;
 }
 
+/* The identity file shows that members were added, but not that any were removed. */
+bool health_is_blind(const struct view *view)
+{
+    return view->set_aside &&
+           (view->grown || (view->self < view->configuration->count &&
+                            health_alive(view) != configuration_all(view->configuration)));
+}
+
 void health_warn_set_aside(const struct view *view, struct cluster_health *health)
 {
     member_set set = with_files_aside(view);

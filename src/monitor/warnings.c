@@ -230,24 +230,25 @@ static void find_absent(const struct view *view, uint32_t index, struct cluster_
             name, since, view_names(view, health->alive, " or ").text, member->peer_url);
     } else if (member->trouble == LINK_CLOSED && view->bootstrapping) {
         health_warn(health, "down", MEMBER_BIT(index),
-                    "%s is silent%s: its machine is up, but the process is not running\n"
+                    "%s is down%s: its machine is up, but the process is not running\n"
                     "Start %s with the same --initial-cluster as the other members.",
                     name, since, name);
         described_advise(view, health, REMEDY_INITIAL_MEMBERS);
     } else if (member->unnamed && silent >= SILENT_EVER &&
                (member->trouble == LINK_CLOSED || member->trouble == LINK_UNREACHABLE)) {
+        const char *state = member->trouble == LINK_CLOSED ? "down" : "silent";
         health_warn(
-            health, member->trouble == LINK_CLOSED ? "down" : "silent", MEMBER_BIT(index),
-            "%s is silent: it was added, but has not started%s\n"
+            health, state, MEMBER_BIT(index),
+            "%s is %s: it was added, but has not started%s\n"
             "Run the command that `synod member add` printed, on the machine at %s, or start the "
             "member there with --initial-cluster-state join. To undo the "
             "addition, run `synod member remove %s`.",
-            name, member->trouble == LINK_CLOSED ? "" : " or is unreachable", member->peer_url,
-            name);
+            name, state, member->trouble == LINK_CLOSED ? "" : " or is unreachable",
+            member->peer_url, name);
         described_advise(view, health, REMEDY_ADDED);
     } else if (member->trouble == LINK_CLOSED) {
         health_warn(health, "down", MEMBER_BIT(index),
-                    "%s is silent%s: its machine is up, but the process is not running\n"
+                    "%s is down%s: its machine is up, but the process is not running\n"
                     "Start %s again. Check the end of its log; if it ends abruptly, look for an "
                     "out-of-memory kill. %s",
                     name, since, name, if_data_is_lost(view, health));
@@ -734,6 +735,7 @@ static void find_imports(const struct view *view, struct cluster_health *health)
     if (view->receives_etcd)
         health_warn(health, "import unfinished", 0,
                     "a live import from etcd is unfinished: etcd may be read-only\n"
+                    "This cluster refuses clients until the import ends. "
                     "If it is running, let it finish. Otherwise run `synod import --live` again. "
                     "To keep etcd, add --abort, and then discard this cluster.");
     for (size_t i = 0; i < COUNT_OF(kinds); i++) {

@@ -28,6 +28,7 @@ from tls_test import Authority, command, peer_flags
 
 HEALTHY = "Healthy: one more failure is safe"
 SILENT = r"Degraded: {0} is silent since \d\d:\d\d, no further failure is safe"
+DOWN = SILENT.replace("silent", "down")
 
 
 class Site:
@@ -168,7 +169,7 @@ def forge(site, m, _):
 
 # (name, how it is staged, exit code, verdict, a part of the finding); {0} is hit, and {1} if it takes two
 FAILURES = [
-    ("dead", lambda site, m, _: m.kill(), 1, SILENT, "the process is not running"),
+    ("dead", lambda site, m, _: m.kill(), 1, DOWN, "the process is not running"),
     ("frozen", lambda site, m, _: m.send(signal.SIGSTOP), 1, SILENT, "the process is frozen"),
     ("cut off one way", cut, 1, "Degraded: {0} cannot hear {1}[,;] .*", "cut in one direction"),
     ("slow disk", lambda site, m, _: pathlib.Path(f"{m.data}.disk").touch(), 1,

@@ -117,7 +117,7 @@ def all_members(run, check):
     m2.start()
     cluster.wait_until("the headline", lambda: "this member's data was set aside" in synod(run, *status)[1], pause=0.3)
     text = synod(run, *status)[1]
-    check("removed members are not missed", "silent" not in text, text)
+    check("removed members are not missed", "silent" not in text and "is down" not in text, text)
     check.equal("nor compared with the flags", m2.log_tail(10000).count(warning), before)
     made.stop()
 

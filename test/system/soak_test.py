@@ -207,7 +207,7 @@ class Soak(Claims):
         member, how = self.draw_for_restart(), self.random.choice([signal.SIGTERM, signal.SIGKILL])
         self.note(f"stop {member.name} with {how.name}")
         member.stop(how)
-        self.noticed(f"{member.name} is down", about(f"{member.name} is silent"))
+        self.noticed(f"{member.name} is down", about(f"{member.name} is down"))
         member.start()
 
     def freeze(self):

@@ -47,8 +47,8 @@ def demonstration(run, check):
     appears(check, watch, HEALTHY)
     enter("kill 4", "Unknown command or member")
     enter("cut 1,", "two different ones")
-    enter("kill 3\x7f1", "Degraded: m1 is silent")
-    appears(check, watch, "Degraded: m1 is silent")  # though that was its only endpoint
+    enter("kill 3\x7f1", "Degraded: m1 is down")
+    appears(check, watch, "Degraded: m1 is down")  # though that was its only endpoint
     enter("kill m2", "No quorum: start m1 or m2")
     status, listed = shell(run, f"{run.binary} member list --endpoints 127.0.0.1:{int(port) + 4}")
     check("member list says who is down, without a quorum", status == 0 and sorted(re.findall(r"(m\d) .*, down", listed)) == ["m1", "m2"], listed)
@@ -56,8 +56,8 @@ def demonstration(run, check):
     check.equal("without an answer the exit code is 4", shell(run, f"{run.binary} status --endpoints 127.0.0.1:{port}")[0], 4)
     enter("kill 3", "Killed")
     appears(check, watch, "No answer")
-    enter("start 2\nstart 3", "Degraded: m1 is silent")
-    appears(check, watch, "Degraded: m1 is silent")  # it has not forgotten the others
+    enter("start 2\nstart 3", "Degraded: m1 is down")
+    appears(check, watch, "Degraded: m1 is down")  # it has not forgotten the others
     enter("start 1", HEALTHY)
     enter("freeze 2\ncut 3", "No quorum: bring back")
     enter("heal", HEALTHY)

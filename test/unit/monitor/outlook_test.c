@@ -267,6 +267,9 @@ static void a_smaller_quota_is_named(void **state)
     view.members[1].report.store_bytes = 72;
     assert_string_equal(warning(), "low quota");
     assert_non_null(strstr(health.warnings[0].text, "nearly full on m2:"));
+    view.members[2].report.store_bytes = 2 * view.members[2].report.quota_bytes;
+    assert_string_equal(warning(), "low quota");
+    assert_non_null(strstr(health.warnings[0].text, "the quota is full on m3: 200% is used"));
 }
 
 static void each_limit_is_a_warning(void **state)

@@ -51,7 +51,7 @@ static const char *headline(void)
     return verdict.headline;
 }
 
-#define SILENT(name) "Degraded: " name " is silent since 14:02, "
+#define DOWN(name) "Degraded: " name " is down since 14:02, "
 #define GROUPS "groups m1+m2+m3 m4+m5+m6 m7+m8+m9"
 
 static void it_speaks_of_the_quorums_that_the_cluster_has(void **state)
@@ -63,18 +63,18 @@ static void it_speaks_of_the_quorums_that_the_cluster_has(void **state)
         {1, "majority", "", "Healthy: the only member must not fail"},
         {2, "majority", "", "Healthy: every voter is needed"},
         {3, "majority", "", "Healthy: one more failure is safe"},
-        {3, "majority", "3", SILENT("m3") "no further failure is safe"},
+        {3, "majority", "3", DOWN("m3") "no further failure is safe"},
         {3, "majority", "23", "No quorum: start m2 or m3"},
-        {5, "majority", "5", SILENT("m5") "one more failure is safe"},
+        {5, "majority", "5", DOWN("m5") "one more failure is safe"},
         {5, "majority", "2345", "No quorum: start two of m2, m3, m4 and m5"},
         {13, "majority", "", "Healthy: six more failures are safe"},
         {32, "majority", "", "Healthy: at least three more failures are safe"},
         {5, "q1=4 q2=2", "", "Healthy: one more failure is safe"},
-        {5, "q1=4 q2=2", "345", SILENT("m3") "no further failure is safe"},
+        {5, "q1=4 q2=2", "345", DOWN("m3") "no further failure is safe"},
         {3, "weights m1=1 m2=3 m3=1", "", "Healthy: m2 must not fail"},
         {3, "weights m1=1 m2=3 m3=1", "23", "No quorum: start m2"},
         {9, GROUPS, "", "Healthy: three more failures are safe"},
-        {9, GROUPS, "36789", SILENT("m3") "no further failure is safe"},
+        {9, GROUPS, "36789", DOWN("m3") "no further failure is safe"},
         {9, GROUPS, "356789", "No quorum: start m5 or m6"},
         {9, GROUPS, "456789", "No quorum: start m4 and m5"},
     };
@@ -191,13 +191,38 @@ static void links_count_as_members_do(void **state)
                         "Degraded: m3 is cut off since 12:32, no further failure is safe");
 }
 
+static void a_running_member_is_reconnected_and_not_brought_back(void **state)
+{
+    (void)state;
+    begin(3, "majority");
+    stop(2);
+    stop(3);
+    view.members[1].trouble = LINK_UNREACHABLE;
+    view.running = MEMBER_BIT(1);
+    assert_string_equal(headline(), "No quorum: start m3");
+    view.members[2].trouble = LINK_MUTE;
+    assert_string_equal(headline(), "No quorum: bring back m3");
+    begin(5, "majority");
+    for (uint32_t number = 2; number <= 5; number++)
+        stop(number);
+    view.running = MEMBER_BIT(1) | MEMBER_BIT(2) | MEMBER_BIT(3);
+    assert_string_equal(headline(), "No quorum: reconnect two of m2, m3 and m4");
+    begin(3, "majority");
+    configuration.quorums = quorum_flexible(3, 3, 3);
+    stop(2);
+    stop(3);
+    view.running = MEMBER_BIT(1);
+    assert_string_equal(headline(), "No quorum: reconnect m2, and start m3");
+}
+
 static void a_death_is_no_cut_while_the_others_have_not_reported_it(void **state)
 {
     (void)state;
     begin(3, "majority");
     view.members[0].report.peers[2] = (struct report_peer){3, false, 900};
     view.members[2].reported = false;
-    assert_string_equal(headline(), SILENT("m3") "no further failure is safe");
+    assert_string_equal(headline(),
+                        "Degraded: m3 is silent since 14:02, no further failure is safe");
 }
 
 static void a_bootstrap_names_the_missing_members_and_no_data_loss(void **state)
@@ -332,6 +357,10 @@ static void data_that_was_set_aside_is_reported(void **state)
         assert_non_null(strstr(headline(), "this member's data was set aside"));
         assert_int_equal(verdict.warnings_count, 1);
     }
+    view.self = 0;
+    view.grown = false; /* a removal leaves no trace in the identity file */
+    assert_non_null(strstr(headline(), "this member's data was set aside"));
+    assert_int_equal(verdict.warnings_count, 1);
 }
 
 static void an_incomplete_restore_gets_advice_that_works(void **state)
@@ -391,7 +420,7 @@ static void a_sick_member_is_named_with_the_cause(void **state)
     view.members[2].restarts = 3;
     assert_string_equal(headline(), "Degraded: m3 keeps restarting, no further failure is safe");
     stop(3);
-    assert_string_equal(headline(), SILENT("m3") "no further failure is safe");
+    assert_string_equal(headline(), DOWN("m3") "no further failure is safe");
 }
 
 static void divergence_is_said_before_silence(void **state)
@@ -468,10 +497,9 @@ static void an_added_member_is_told_to_start_for_the_first_time(void **state)
     assert_non_null(strstr(verdict.warnings[0].advice, "out-of-memory kill"));
     for (uint32_t i = 0; i < 3; i++)
         view.members[i].report.peers[3] = (struct report_peer){4, false, SILENT_EVER};
-    assert_string_equal(headline(), "Degraded: m4 is silent, no further failure is safe");
+    assert_string_equal(headline(), "Degraded: m4 is down, no further failure is safe");
     assert_string_equal(verdict.warnings[0].kind, "down");
-    assert_string_equal(verdict.warnings[0].text,
-                        "m4 is silent: it was added, but has not started");
+    assert_string_equal(verdict.warnings[0].text, "m4 is down: it was added, but has not started");
     assert_non_null(strstr(verdict.warnings[0].advice, "`synod member add` printed"));
     view.members[3].trouble = LINK_UNREACHABLE;
     health_compute(&view, &verdict);
@@ -576,6 +604,7 @@ int main(void)
         cmocka_unit_test(a_member_may_stop_unless_the_others_cannot_spare_it_now),
         cmocka_unit_test(any_member_may_stop_once_an_outage_has_outlasted_an_election),
         cmocka_unit_test(links_count_as_members_do),
+        cmocka_unit_test(a_running_member_is_reconnected_and_not_brought_back),
         cmocka_unit_test(a_death_is_no_cut_while_the_others_have_not_reported_it),
         cmocka_unit_test(a_bootstrap_names_the_missing_members_and_no_data_loss),
         cmocka_unit_test(advice_after_a_rollback_names_only_remedies_that_work),
