@@ -97,6 +97,24 @@ def readers(one, other):
               == (ids[first:], lost, ids[-1]))
 
 
+def deleted_topics(members):
+    member = members.members[0]
+    redis = resp.Client(member.client_port)
+    for name, lost, commands in (("read", False, ["DEL read"]), ("expired", False, ["PEXPIRE expired 1"]),
+                                 ("unread", True, ["MULTI", "XADD unread 6-0 f v", "DEL unread", "EXEC"]),
+                                 ("lower", True, ["DEL lower", "XADD lower 1-0 f v"])):
+        redis(f"XADD {name} 5-0 f v")
+        pieces = member.api.Read(api.ReadRequest(stream=name.encode(), follow=True, count=2), timeout=60)
+        next(pieces)
+        redis.pipeline(*commands)
+        cluster.wait_until("the topic is deleted", lambda name=name: redis(f"XRANGE {name} 5 5") == [])
+        redis(f"XADD {name} 9-0 f v")
+        check.equal(f"a follower of the deleted topic '{name}' is warned only of a loss", any(piece.lost for piece in pieces), lost)
+    check("show names no expiry if there is none", "expires" not in synod(members, "queue show read")[1])
+    redis("EXPIRE read 9000")
+    check("show prints the expiry", "expires in 2h" in synod(members, "queue show read")[1])
+
+
 def nested(number, inner):
     """The field with that number, whose length is written in three bytes."""
     size = len(inner)
@@ -302,6 +320,7 @@ def test(run):
     view = start(members, *"synod queue show slow --watch".split())
     jobs_and_results(one, other)
     readers(one, other)
+    deleted_topics(members)
     first_group(one)
     bad_requests(one)
     gateway(members.members[2])

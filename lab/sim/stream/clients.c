@@ -297,7 +297,7 @@ static void follow(struct actor *a)
 {
     a->behind = 0;
     a->sources[0] = (struct stream_source){.name = model_name(TOPIC), .after = a->id};
-    stream_await_entries(a->replica, actor_request(a), a->sources, 1, 1000);
+    stream_await_entries(a->replica, actor_request(a), a->sources, 1, 1000, NULL);
 }
 
 static void followed(struct actor *a, struct machine *machine, const struct result *result)

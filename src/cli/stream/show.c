@@ -151,6 +151,10 @@ static void print_settings(const Synod__V1__StreamInfo *stream)
     if (stream->groups_count > stream->n_groups)
         printf("and %" PRIu64 " more group%s\n", stream->groups_count - stream->n_groups,
                stream->groups_count - stream->n_groups == 1 ? "" : "s");
+    char left[48];
+    format_ms(stream->expires_in_ms, left, sizeof left);
+    if (stream->expires_in_ms != 0)
+        printf("expires in %s, with its entries, groups and settings\n", left);
 }
 
 /* All fields by their names in the schema. Only messages are repeated there. */

@@ -273,9 +273,9 @@ void redis_xread(struct redis_request *request, struct resp *out)
         return;
     }
     redis_block(request);
-    stream_await_entries(replica, redis_begin(request, redis_on_waited), request->sources,
-                         request->sources_count,
-                         request->wait_ms - (request->wait_ms == STREAM_NEVER ? 0 : waited_ms));
+    stream_await_entries(
+        replica, redis_begin(request, redis_on_waited), request->sources, request->sources_count,
+        request->wait_ms - (request->wait_ms == STREAM_NEVER ? 0 : waited_ms), NULL);
 }
 
 /* --- XREADGROUP -------------------------------------------------------------------------------*/

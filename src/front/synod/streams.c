@@ -295,7 +295,8 @@ static void call_stream_settle(struct call *call, struct bytes message)
  */
 struct reading {
     struct stream_source place;
-    uint64_t stream; /* its number when it was last read; 0: there was none */
+    uint64_t stream;                   /* its number when it was last read; 0: there was none */
+    struct stream_deletions deletions; /* since then */
     uint64_t left;
     bool follow;
     bool answered;
@@ -307,6 +308,18 @@ static void on_entries(struct call *call)
 {
     ((struct reading *)call->state)->waits = false;
     call_wake(call);
+}
+
+/* Whether a deletion of the stream may have cost the reader entries. `now` has the same name. */
+static bool lost_by_deletion(const struct reading *reading, const struct stream_info *now)
+{
+    if (reading->deletions.unread)
+        return true;
+    if (reading->stream == 0 || reading->stream == now->number)
+        return false;
+    /* It has not seen the deletion, or its position skips entries of the new stream. */
+    return reading->deletions.number != reading->stream || !stream_id_is_zero(now->trimmed) ||
+           (now->length > 0 && stream_id_compare(now->first, reading->place.after) <= 0);
 }
 
 /* Sends the next piece, if there is one. True: there may be more. */
@@ -324,8 +337,7 @@ static bool read_piece(struct call *call, struct reading *reading)
     if (streams_find(call_streams(call), reading->place.name, &stream) && stream_id_next(&least))
         count = streams_range(call_streams(call), &stream, least, STREAM_ID_MAX, false, entries,
                               READ_PIECE);
-    reply.lost = reading->stream != 0 && reading->stream != stream.number;
-    reading->stream = stream.number;
+    reply.lost = lost_by_deletion(reading, &stream);
     if (stream_id_compare(*after, stream.trimmed) < 0) {
         reply.lost = true;
         *after = stream.trimmed;
@@ -340,10 +352,11 @@ static bool read_piece(struct call *call, struct reading *reading)
     }
     if (!call_await_budget(call, bytes)) {
         *after = before.place.after;
-        reading->stream = before.stream;
         reading->left = before.left;
         return true;
     }
+    reading->stream = stream.number;
+    reading->deletions = (struct stream_deletions){0};
     reply.entries = messages;
     reply.upto = message_stream_id(arena, *after);
     if (reply.n_entries > 0 || reply.lost || !reading->answered)
@@ -368,7 +381,7 @@ static void call_stream_read_woken(struct call *call)
     } else {
         reading->waits = true;
         stream_await_entries(call->front->replica, call_then(call, on_entries), &reading->place, 1,
-                             STREAM_NEVER);
+                             STREAM_NEVER, &reading->deletions);
     }
 }
 
@@ -553,6 +566,9 @@ static Synod__V1__StreamInfo *message_stream(struct call *call, const struct str
     into->added = stream->added;
     into->groups_count = stream->groups;
     into->last_id = message_stream_id(arena, stream->last);
+    uint64_t now_ms = replica_log_time(call->front->replica);
+    if (stream->expires_ms != 0)
+        into->expires_in_ms = (int64_t)(max_u64(stream->expires_ms, now_ms + 1) - now_ms);
     into->settings = message_new(arena, &synod__v1__settings__descriptor);
     into->settings->queue = stream->settings.queue;
     into->settings->max_length = stream->settings.max_length;

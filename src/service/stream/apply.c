@@ -51,14 +51,9 @@ void apply_put(struct apply *a, struct bytes key)
     buffer_clear(a->value.out);
 }
 
-void apply_notify(const struct apply *a, struct bytes stream)
-{
-    machine_emit(a->machine, SERVICE_STREAM, &(struct stream_event){.name = stream});
-}
-
 void apply_save_stream(struct apply *a, struct stream_info *stream)
 {
-    apply_notify(a, stream->name);
+    machine_emit(a->machine, SERVICE_STREAM, &(struct stream_event){.name = stream->name});
     code_stream(&a->value, stream);
     apply_put(a, NAMED(KEY(0, ROW_STREAM), stream->name));
 }

@@ -38,8 +38,7 @@ void apply_close(struct apply *a);
 uint64_t apply_number(struct apply *a);
 /* Writes a row with the contents of a->value, and empties a->value. */
 void apply_put(struct apply *a, struct bytes key);
-/* Makes this member's waiting clients check the stream again. */
-void apply_notify(const struct apply *a, struct bytes stream);
+/* Also makes this member's waiting clients check the stream again. */
 void apply_save_stream(struct apply *a, struct stream_info *stream);
 void apply_save_group(struct apply *a, struct group_info *group);
 /* Opens a consumer of the open group. Creates it and returns true if it does not exist. */

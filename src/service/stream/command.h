@@ -378,6 +378,7 @@ struct stream_event {
     struct bytes name;    /* of the stream or the channel */
     struct bytes payload; /* of a broadcast */
     uint64_t receivers;   /* of a broadcast on this member; set by the local part */
+    const struct stream_info *deleted; /* the stream, if it is being deleted */
 };
 
 #endif

@@ -160,7 +160,8 @@ static void expiry_set(struct apply *a, uint64_t due_ms)
 static void delete_stream(struct apply *a)
 {
     expiry_set(a, 0);
-    apply_notify(a, a->stream.name);
+    machine_emit(a->machine, SERVICE_STREAM,
+                 &(struct stream_event){.name = a->stream.name, .deleted = &a->stream});
     delayed_set_timer(a, false);
     cleanup_run(a, CLEANUP_STREAM, 0, STREAM_ID_ZERO);
     keyspace_delete(a->keys, NAMED(KEY(0, ROW_STREAM), a->stream.name));

@@ -319,9 +319,11 @@ void stream_take(struct replica *replica, struct request *request, const struct 
 }
 
 void stream_await_entries(struct replica *replica, struct request *request,
-                          const struct stream_source *sources, uint32_t count, uint64_t wait_ms)
+                          const struct stream_source *sources, uint32_t count, uint64_t wait_ms,
+                          struct stream_deletions *deletions)
 {
     (void)replica;
+    (void)deletions;
     (void)sources;
     (void)count;
     (void)wait_ms;

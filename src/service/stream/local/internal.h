@@ -63,6 +63,7 @@ struct wait_queue {
     struct bytes signature; /* the encoded command; empty for a reader */
     struct command command; /* a TAKE without takers */
     struct principal who;
+    struct stream_deletions *deletions; /* a reader's, or NULL; valid while it has its waiter */
 
     /* Each waiter is in exactly one of these lists. */
     struct list arrived;    /* no TAKE or read round has covered them yet */
@@ -171,6 +172,7 @@ void waiter_refresh(struct waiter *waiter);
 /* queue.c */
 /* Starts the TAKE or read round that its waiters need. Frees it if it has no waiters. */
 void queue_serve(struct wait_queue *queue);
+void queue_note_deletion(struct wait_queue *queue, const struct stream_info *stream);
 /* Fails its waiters and frees it. The replica must have failed its TAKE and read round. */
 void queue_stop(struct wait_queue *queue);
 

@@ -293,6 +293,21 @@ static bool queue_empty(const struct wait_queue *queue)
            list_empty(&queue->taking);
 }
 
+void queue_note_deletion(struct wait_queue *queue, const struct stream_info *stream)
+{
+    struct stream_deletions *seen = queue->deletions;
+    const struct stream_source *source = STREAM_COMMAND(&queue->command)->take.sources;
+    if (seen == NULL || queue_empty(queue) || !bytes_equal(source->name, stream->name))
+        return;
+    /* A later stream of this name was never read, whatever its IDs are. */
+    if (seen->number != 0)
+        seen->unread |= stream->added > 0;
+    else
+        seen->number = stream->number;
+    seen->unread |=
+        stream_id_compare(source->after, stream->length > 0 ? stream->last : stream->trimmed) < 0;
+}
+
 static void queue_free(struct wait_queue *queue)
 {
     struct waiting *w = queue->waiting;
@@ -361,11 +376,14 @@ void stream_take(struct replica *r, struct request *request, const struct comman
 }
 
 void stream_await_entries(struct replica *r, struct request *request,
-                          const struct stream_source *sources, uint32_t count, uint64_t wait_ms)
+                          const struct stream_source *sources, uint32_t count, uint64_t wait_ms,
+                          struct stream_deletions *deletions)
 {
     const struct command command = {
         .payload = STREAM_PAYLOAD(.take = {.sources = sources, .sources_count = count})};
-    if (request_admit(r, request, REQUEST_NONE))
-        waiter_add(queue_new(waiting_of(r), &command, BYTES_EMPTY), request,
-                   &(struct stream_taker){0}, wait_ms);
+    if (!request_admit(r, request, REQUEST_NONE))
+        return;
+    struct wait_queue *queue = queue_new(waiting_of(r), &command, BYTES_EMPTY);
+    queue->deletions = deletions;
+    waiter_add(queue, request, &(struct stream_taker){0}, wait_ms);
 }

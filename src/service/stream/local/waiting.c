@@ -91,8 +91,13 @@ static void on_event(void *state, void *data)
         return;
     }
     struct name_watch *watch = name_watch_find(w, event->name);
-    if (watch != NULL)
-        name_watch_mark_dirty(w, watch);
+    if (watch == NULL)
+        return;
+    name_watch_mark_dirty(w, watch);
+    if (event->deleted == NULL)
+        return;
+    list_each (at, &watch->interests)
+        queue_note_deletion(container_of(at, struct interest, link)->queue, event->deleted);
 }
 
 /* A snapshot may change any stream without an event. */

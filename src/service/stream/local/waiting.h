@@ -24,11 +24,18 @@
 void stream_take(struct replica *replica, struct request *request, const struct command *command,
                  uint64_t wait_ms);
 
+/* What a reader of one stream has learned about deletions of that stream while it waited. */
+struct stream_deletions {
+    uint64_t number; /* of the first stream that was deleted; 0: none */
+    bool unread;     /* a deleted stream had entries after the reader's position */
+};
+
 /* Finishes with OK and no result when one of the streams has an entry after its `after` in the
  * local state, or after `wait_ms`. The streams need not exist yet. The caller then checks
- * permissions and reads the entries. */
+ * permissions and reads the entries. `deletions` is NULL, or lives as long as the request. */
 void stream_await_entries(struct replica *replica, struct request *request,
-                          const struct stream_source *sources, uint32_t count, uint64_t wait_ms);
+                          const struct stream_source *sources, uint32_t count, uint64_t wait_ms,
+                          struct stream_deletions *deletions);
 
 /* Makes either wait time out now. `done` follows later, with the entries of a TAKE that is already
  * in flight. */
