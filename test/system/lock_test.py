@@ -196,6 +196,22 @@ def barrier_command(s):
         "close both", "arrive both --parties 2 --phase 2", "close twice", "close twice")], [2, 0, 0, 0])
 
 
+def barrier_opens_at_the_deadline(s):
+    """The parties learn only after their --wait that their phases have opened."""
+    commands = {"plain": [], "double": ["--", "echo", "inside"]}
+    late = [s.start("synod", "barrier", "arrive", name, "--parties=2", "--ttl=60s", "--wait=4s", *rest) for name, rest in commands.items()]
+    for name, party in zip(commands, late):
+        s.keys(f"{name}/1", 1)
+        party.send_signal(signal.SIGSTOP)
+    others = [s.start("synod", "barrier", "arrive", name, "--parties=2", "--wait=30s", *rest) for name, rest in commands.items()]
+    s.keys("double/2", 1)
+    time.sleep(4)
+    for party in late:
+        party.send_signal(signal.SIGCONT)
+    s.check.equal("barrier: a party that was counted passes", [(party.communicate()[0], party.returncode) for party in late + others],
+                  [("phase 1 of plain is open\n", 0), ("phase 1 of double is open\ninside\nphase 2 of double is open\n", 0)] * 2)
+
+
 def expired_waiters(s):
     holder = s.start("synod", "lock", "x", "--ttl=5m")
     holder.stdout.readline()
@@ -402,7 +418,7 @@ def test(run):
     check = cluster.Checks()
     cluster.side_by_side([
         lambda: Stage(run, check, "well", None, [gateway, frozen_hold, lock_command, barrier_command, expired_waiters,
-                                                 bench_command]),
+                                                 barrier_opens_at_the_deadline, bench_command]),
         lambda: Stage(run, check, "cut", cut_off, [cut_hold, cut_command]),
         lambda: Stage(run, check, "dies", lambda s: s.first.kill(),
                       [election, example_master, example_map_reduce, example_shared_file]),

@@ -73,7 +73,10 @@ static void check_wait(struct claim *claim)
     if (outage_ms == 0)
         snprintf(outage.message, sizeof outage.message,
                  "no lease is granted or renewed; run `synod status` to check the quorum");
-    if (claim->give_up_ms != 0 && now_ms() >= claim->give_up_ms)
+    bool due = claim->give_up_ms != 0 && now_ms() >= claim->give_up_ms;
+    if (due && claim->replaceable && !troubled && !claim->over)
+        claim->timed_out = claim->over = true;
+    if (due)
         claim_end(claim, troubled ? EXIT_CODE_UNREACHABLE : EXIT_CODE_BUSY,
                   troubled ? outage.message : "timed out waiting");
     if (troubled && !claim->troubled && !claim->over)
@@ -145,6 +148,26 @@ bool claim_replace_lease(struct claim *claim)
     claim->held = NULL;
     claim->expired = claim->over = claim->replaceable = false;
     return claim_take_lease(claim);
+}
+
+bool claim_settle_timeout(struct claim *claim, enum exit_code (*look)(const void *context),
+                          const void *context)
+{
+    if (!claim->timed_out)
+        return false;
+    enum exit_code code = synod_finish(synod_release(claim->task), NULL) == SYNOD_OK
+                              ? look(context)
+                              : EXIT_CODE_IN_DOUBT;
+    claim->task = NULL;
+    claim->held = NULL;
+    claim->give_up_ms = 0;
+    claim->timed_out = claim->over = claim->replaceable = false;
+    if (code != EXIT_CODE_OK)
+        claim_end(claim, (int)code,
+                  code == EXIT_CODE_BUSY ? "timed out waiting"
+                                         : "timed out waiting, and the cluster does not respond; "
+                                           "the arrival may have counted");
+    return !claim->over;
 }
 
 bool claim_await(struct claim *claim, struct synod_task *task)

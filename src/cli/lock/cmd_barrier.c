@@ -40,7 +40,7 @@ static const struct options_spec spec = {
         "with 2.\n"
         "Exit codes: 0 passed, or COMMAND's code if it failed; 75 --wait expired, 76 lease\n"
         "lost, 1 rejected, 2 usage error, 3 nothing to show, 4 cannot connect, 5 no response\n"
-        "to close or open.\n",
+        "to close or open, or to the withdrawal of a party whose --wait has expired.\n",
     .examples = "  ./map 7 && synod barrier arrive job42 --parties 16 --as shard7 && ./reduce 7\n"
                 "  synod barrier arrive load-test --parties 5 -- ./run-load\n"
                 "  synod barrier close schema -- ./migrate\n"
@@ -92,15 +92,18 @@ struct party {
     char presence[LOCK_NAME_MAX + 32]; /* the prefix of those keys */
 };
 
+static bool shows_open(const struct synod_reply *reply, uint64_t phase)
+{
+    return reply->count > 0 && barrier_phase_of(bytes_synod(reply->pairs[0].value)) > phase;
+}
+
 /* For warnings only. Returns `unknown` if the read fails. */
 static bool is_open(const struct party *party, uint64_t phase, bool unknown)
 {
     struct synod_task *task =
         synod_get(party->claim->session->synod, synod_key(party->barrier), NULL);
     const struct synod_reply *reply = claim_peek(party->claim, task, 0);
-    bool open = unknown;
-    if (reply->status == SYNOD_OK)
-        open = reply->count > 0 && barrier_phase_of(bytes_synod(reply->pairs[0].value)) > phase;
+    bool open = reply->status == SYNOD_OK ? shows_open(reply, phase) : unknown;
     synod_end(task);
     return open;
 }
@@ -162,6 +165,20 @@ static bool await_phase(const struct party *party, uint64_t phase)
     return claim_await(claim, task);
 }
 
+/* The party has withdrawn from its `phase`. Did that open first? */
+static enum exit_code final_outcome(const void *context)
+{
+    const struct party *party = context;
+    struct synod_task *task =
+        synod_get(party->claim->session->synod, synod_key(party->barrier), NULL);
+    const struct synod_reply *reply = synod_wait(task, SYNOD_FOREVER);
+    enum exit_code code = reply->status != SYNOD_OK         ? EXIT_CODE_IN_DOUBT
+                          : shows_open(reply, party->phase) ? EXIT_CODE_OK
+                                                            : EXIT_CODE_BUSY;
+    synod_end(task);
+    return code;
+}
+
 /* If the lease expires in an outage, the party arrives again under a new one. */
 static bool pass(const struct party *party, uint64_t phase)
 {
@@ -175,6 +192,9 @@ static bool pass(const struct party *party, uint64_t phase)
         present = !announces;
     } while (!passed && claim_replace_lease(claim));
     claim->replaceable = false;
+    const struct party withdrawn = {.claim = claim, .barrier = party->barrier, .phase = phase};
+    if (claim_settle_timeout(claim, final_outcome, &withdrawn)) /* COMMAND needs a new lease */
+        passed = !announces || phase > party->phase || (claim_take_lease(claim) && announce(party));
     if (passed)
         print_state(claim->session, claim->options, phase, true);
     return passed;
