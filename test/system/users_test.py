@@ -77,6 +77,17 @@ def check_rights(check, shell):
                                           "permission denied"))
     check("a password behind the name comes first", shell("get", "app/x", "--password=old", user="app")[0] == 0)
     check("the members are listed for users", shell("member", "list", user="app")[0] == 0)
+    check("and not for others", refused(shell("member", "list"), "user name is empty"))
+
+
+def check_old_etcdctl(check, made):
+    def etcdctl(*words):
+        return subprocess.run([cluster.need_program("etcdctl"), "--command-timeout=60s", "--dial-timeout=60s", "--endpoints",
+                               made.endpoints[0], *words], capture_output=True, text=True, timeout=120, check=False)
+    done = etcdctl("--user", f"app:{SECRETS['app']}", "endpoint", "status", "--cluster")
+    check("etcdctl finds all members with --cluster", done.returncode == 0 and len(done.stdout.splitlines()) == 3, done.stderr)
+    check("without a login, it gets no status", etcdctl("endpoint", "status", "--cluster").returncode != 0)
+    check("and no peer URL", not any(member.peer_url in etcdctl("member", "list").stdout for member in made.members))
 
 
 def token_of(member, name):
@@ -213,6 +224,7 @@ def test(run):
     shell = Shell(run, made)
     make_users(shell)
     check_rights(check, shell)
+    check_old_etcdctl(check, made)
     check_tokens(check, shell, made)
     check_revocation(check, shell, made)
     check("disabled, everybody may do everything", shell("auth", "disable", user="root")[0] == 0 and

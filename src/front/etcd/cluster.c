@@ -84,16 +84,32 @@ static void added_reply(struct call *call)
     reply_at(call, &reply.base, 0);
 }
 
+/* No peer URLs: only what the status page also shows without a login. */
+static void public_members_reply(struct call *call)
+{
+    Etcdserverpb__MemberListResponse reply = ETCDSERVERPB__MEMBER_LIST_RESPONSE__INIT;
+    reply.members = members_message(call->front, &reply.n_members);
+    for (size_t i = 0; i < reply.n_members; i++)
+        reply.members[i]->n_peerurls = 0;
+    reply_at(call, &reply.base, 0);
+}
+
 static void call_member_list(struct call *call, const void *message)
 {
     const Etcdserverpb__MemberListRequest *request = message;
+    /* For --cluster, an old etcdctl lists the members without its login. */
+    enum refusal refusal = access_any_user(call);
+    bool anonymous = refusal == REFUSAL_USER_EMPTY && call->stream.old_etcd_client;
+    call_then_fn reply = anonymous ? public_members_reply : members_reply;
+    if (!anonymous && !call_passes(call, refusal))
+        return;
     /* A member that is catching up knows the members of a past configuration. */
     bool outdated = front_readable(call->front) == STATUS_CATCHING_UP &&
                     !front_status(call->front)->bootstrapping;
     if (request->linearizable || outdated)
-        call_when_fresh(call, members_reply);
+        call_when_fresh(call, reply);
     else
-        members_reply(call);
+        reply(call);
 }
 
 /* --- Addresses --------------------------------------------------------------------------------*/
@@ -250,7 +266,7 @@ void call_member_promote(struct call *call, const void *message)
 }
 
 const struct method cluster_methods[] = {
-    {"MemberList", "/v3/cluster/member/list", ACCESS_USER, .anytime = true,
+    {"MemberList", "/v3/cluster/member/list", ACCESS_ASKED, .anytime = true,
      .request = call_member_list},
     {"MemberAdd", "/v3/cluster/member/add", ACCESS_ROOT, .fresh = true, .request = call_member_add},
     {"MemberRemove", "/v3/cluster/member/remove", ACCESS_ROOT, .fresh = true,

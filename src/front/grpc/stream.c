@@ -134,6 +134,8 @@ static void header_metadata(struct rpc *rpc, struct bytes name, struct bytes val
         http_set_token(stream, value);
     else if (bytes_is(name, "hasleader"))
         rpc->requires_leader = bytes_is(value, "true");
+    else if (bytes_is(name, "client-api-version"))
+        stream->old_etcd_client = bytes_is(value, "3.4") || bytes_is(value, "3.5");
     else if (bytes_is(name, GRPC_SCOPE_FIELD))
         header_scope(stream, value);
     else if (bytes_is(name, "user-agent"))

@@ -216,6 +216,7 @@ struct stream {
     struct buffer scope;         /* the prefix of the proxy that sent it (machine/fence.h) */
     int64_t foreign_lease;       /* of its last command (fence_foreign_lease) */
     bool scoped;                 /* a proxy sent it */
+    bool old_etcd_client;        /* it says that it is etcd's Go client 3.4 or 3.5 */
     bool ignores_certificate;    /* the client certificate does not authenticate this call */
     bool converts_output;        /* its transport collects each message, within the input budget */
 
