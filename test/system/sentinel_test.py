@@ -177,6 +177,16 @@ def check_ports(check, run):
     made.make_leader(moved)
     cluster.wait_until("the others learn its new port", agree, 10)
     check.equal("plain clients get the client port", master(moved.client_port), moved.client_port)
+    down, restarted = others(made, moved)
+    down.kill()
+    restarted.stop()
+    start(restarted)
+
+    def lists_all():
+        with contextlib.suppress(OSError):
+            answer = Client(ports[restarted], tls=context)("SENTINEL sentinels m")
+            return isinstance(answer, list) and {int(named(one)["port"]) for one in answer} == {ports[moved], ports[down]}
+    cluster.wait_until("a restarted member learns the port of a member that is down", lists_all, 30)
     made.stop()
     start(moved)
 

@@ -4,7 +4,9 @@
  * They wait for the cluster version of streams, which they would otherwise raise.
  *
  * A message is "MEMBER FLAGS PORT TLS_PORT MASTER". It has no host, so it cannot direct clients to
- * a machine outside the cluster. */
+ * a machine outside the cluster. With GOSSIP_RELAY, "MEMBER PORT TLS_PORT" follows for each member
+ * that the sender has heard of, because a member that is down cannot answer for itself. Release 0.6
+ * ignores that part, or the whole message if it is long. */
 #include "front/redis/internal.h"
 
 #include <inttypes.h>
@@ -14,7 +16,10 @@ enum gossip_flag {
     GOSSIP_PORTS = 1 << 0,
     GOSSIP_STARTED = 1 << 1, /* the sender needs the other members' ports */
     GOSSIP_NAMED = 1 << 2,   /* the sender has named the master to a client */
+    GOSSIP_RELAY = 1 << 3,   /* sent without other flags */
 };
+
+#define GOSSIP_SIZE (64 + 32 * MEMBERS_MAX)
 
 /* With authentication, members use the channel as root, which always exists then. No password
  * change invalidates this revision. redis_publish keeps clients from sending on the channel. */
@@ -43,11 +48,27 @@ static void remember(struct gossip *gossip, struct redis_ports ports)
     gossip->heard[0] = ports;
 }
 
+/* A relayed port may be outdated, so it replaces nothing. */
+static void remember_relayed(struct gossip *gossip, char *at)
+{
+    for (struct redis_ports ports = {.relayed = true};
+         (ports.member = strtoull(at, &at, 16)) != 0;) {
+        size_t i = 0;
+        ports.of[false] = (uint16_t)strtoul(at, &at, 10);
+        ports.of[true] = (uint16_t)strtoul(at, &at, 10);
+        while (i < MEMBERS_MAX && gossip->heard[i].member != 0 &&
+               gossip->heard[i].member != ports.member)
+            i++;
+        if (i < MEMBERS_MAX && gossip->heard[i].member == 0)
+            gossip->heard[i] = ports;
+    }
+}
+
 static void on_message(struct subscription *subscription, struct bytes channel,
                        struct bytes payload)
 {
     struct sentinel *sentinel = container_of(subscription, struct sentinel, gossip.subscription);
-    char buffer[128];
+    char buffer[GOSSIP_SIZE];
     char *at = buffer;
     (void)channel;
     if (!bytes_to_string(payload, buffer, sizeof buffer))
@@ -59,11 +80,19 @@ static void on_message(struct subscription *subscription, struct bytes channel,
     remember(&sentinel->gossip, ports);
     if ((flags & GOSSIP_STARTED) != 0 && ports.member != sentinel->gossip.own.member &&
         has_ports(&sentinel->gossip))
-        sentinel->gossip.due |= GOSSIP_PORTS;
+        sentinel->gossip.due |= GOSSIP_PORTS | GOSSIP_RELAY;
     /* The leadership may have moved on since. */
-    if ((flags & GOSSIP_NAMED) != 0 && strtoull(at, NULL, 16) == sentinel->gossip.own.member)
+    if (strtoull(at, &at, 16) == sentinel->gossip.own.member && (flags & GOSSIP_NAMED) != 0)
         sentinel->named = true;
+    remember_relayed(&sentinel->gossip, at);
     hurry(&sentinel->gossip);
+}
+
+/* The snapshot may have replaced messages with ports. */
+static void on_gap(struct subscription *subscription)
+{
+    struct gossip *gossip = container_of(subscription, struct gossip, subscription);
+    gossip->due |= has_ports(gossip) ? GOSSIP_STARTED : 0;
 }
 
 static void on_subscribed(struct request *request, enum status status, const struct result *result)
@@ -84,15 +113,20 @@ static void on_sent(struct request *request, enum status status, const struct re
 
 static void send_due(struct gossip *gossip, struct front *carrier)
 {
-    char buffer[64];
+    char buffer[GOSSIP_SIZE];
     struct text text = text_of(buffer, sizeof buffer);
-    text_print(&text, "%" PRIx64 " %u %u %u %" PRIx64, gossip->own.member, gossip->due,
+    gossip->sent =
+        gossip->due == GOSSIP_RELAY ? GOSSIP_RELAY : gossip->due & ~(unsigned)GOSSIP_RELAY;
+    gossip->due &= ~gossip->sent;
+    text_print(&text, "%" PRIx64 " %u %u %u %" PRIx64, gossip->own.member, gossip->sent,
                gossip->own.of[false], gossip->own.of[true], gossip->named);
+    for (size_t i = 0;
+         gossip->sent == GOSSIP_RELAY && i < MEMBERS_MAX && gossip->heard[i].member != 0; i++)
+        text_print(&text, " %" PRIx64 " %u %u", gossip->heard[i].member, gossip->heard[i].of[false],
+                   gossip->heard[i].of[true]);
     const struct command command = {.kind = COMMAND_STREAM_BROADCAST,
                                     .payload = STREAM_PAYLOAD(.name = bytes_text(SENTINEL_GOSSIP),
                                                               .payload = bytes_text(buffer))};
-    gossip->sent = gossip->due;
-    gossip->due = 0;
     gossip->sending = true;
     request_init(&gossip->request, on_sent);
     gossip->request.who = front_users(carrier)->enabled ? &as_root : NULL;
@@ -132,14 +166,14 @@ void gossip_named(struct redis_front *front)
     }
 }
 
-uint16_t gossip_port(const struct redis_front *front, uint64_t member, bool tls)
+uint16_t gossip_port(const struct redis_front *front, uint64_t member, bool up, bool tls)
 {
     const struct gossip *gossip = &front->sentinel.gossip;
     if (member == front_status(front->carrier)->member) /* also before gossip_start */
         return gossip->own.of[tls];
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
         if (gossip->heard[i].member == member)
-            return gossip->heard[i].of[tls];
+            return gossip->heard[i].relayed && up ? 0 : gossip->heard[i].of[tls];
     }
     return 0;
 }
@@ -150,6 +184,7 @@ void gossip_start(struct redis_front *front)
     gossip->own.member = front_status(front->carrier)->member;
     gossip->subscription.channel = bytes_text(SENTINEL_GOSSIP);
     gossip->subscription.on_message = on_message;
+    gossip->subscription.on_gap = on_gap;
 }
 
 void gossip_stop(struct redis_front *front)

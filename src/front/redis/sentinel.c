@@ -12,7 +12,7 @@
  * its first address, with the port of such a Redis listener if it has one. If only this
  * member has one, the client cannot use the other. If neither has, a proxy may terminate TLS. */
 static bool address_of(const struct redis_front *front, const struct command_member *member,
-                       bool tls, struct net_address *ret)
+                       bool up, bool tls, struct net_address *ret)
 {
     bool found = false;
     for (uint32_t i = 0; i < member->client_urls_count; i++) {
@@ -34,7 +34,7 @@ static bool address_of(const struct redis_front *front, const struct command_mem
         *ret = front->sentinel.loopback;
         return member->id == front_status(front->carrier)->member;
     }
-    uint16_t port = gossip_port(front, member->id, tls);
+    uint16_t port = gossip_port(front, member->id, up, tls);
     ret->port = port != 0 ? port : ret->port;
     return port != 0 || front->sentinel.gossip.own.of[tls] == 0;
 }
@@ -59,7 +59,7 @@ void nodes_collect(const struct redis_front *front, bool tls, struct nodes *node
         struct node *node = &nodes->of[nodes->count];
         node->id = members[i].id;
         node->up = is_up(status, node->id);
-        if (address_of(front, &members[i], tls, &node->address))
+        if (address_of(front, &members[i], node->up, tls, &node->address))
             nodes->count++;
     }
     arena_reset(&carrier->slice);

@@ -25,6 +25,7 @@ struct master_name {
 struct redis_ports {
     uint64_t member;
     uint16_t of[2];
+    bool relayed; /* learned from another member */
 };
 
 struct gossip {
@@ -91,7 +92,8 @@ void gossip_stop(struct redis_front *front);
 void gossip_continue(struct redis_front *front);
 /* Tells the leader, once in a term, that a client was sent to it. */
 void gossip_named(struct redis_front *front);
-/* 0 if the member has no such port, or has not said so. */
-uint16_t gossip_port(const struct redis_front *front, uint64_t member, bool tls);
+/* 0 if the member has no such port, or has not said so. A relayed port counts only while
+ * the member is not `up`, because it may have restarted without that port. */
+uint16_t gossip_port(const struct redis_front *front, uint64_t member, bool up, bool tls);
 
 #endif
