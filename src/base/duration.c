@@ -40,25 +40,35 @@ static bool read_decimal(const char **at, double *ret_number)
     return digits;
 }
 
-bool duration_parse(const char *text, int64_t *ret_ns)
+/* The length in nanoseconds, without the sign. Negative if the text is not a duration. */
+static double magnitude(const char *text)
 {
     double total = 0;
     const char *at = text + (text[0] == '-' || text[0] == '+' ? 1 : 0);
-    if (strcmp(at, "0") == 0) {
-        *ret_ns = 0;
-        return true;
-    }
+    if (strcmp(at, "0") == 0)
+        return 0;
     if (*at == '\0')
-        return false;
+        return -1;
     while (*at != '\0') {
         double number;
         const struct duration_unit *unit = read_decimal(&at, &number) ? unit_at(at) : NULL;
         if (unit == NULL)
-            return false;
+            return -1;
         total += number * unit->ns;
         at += strlen(unit->name);
     }
-    if (total > 0x1p63)
+    return total;
+}
+
+bool duration_overflows(const char *text)
+{
+    return magnitude(text) > 0x1p63;
+}
+
+bool duration_parse(const char *text, int64_t *ret_ns)
+{
+    double total = magnitude(text);
+    if (total < 0 || total > 0x1p63)
         return false;
     int64_t ns = total < 0x1p63 ? (int64_t)(total + 0.5) : INT64_MAX;
     *ret_ns = text[0] == '-' ? -ns : ns;

@@ -44,5 +44,8 @@ size_t utf8_size(struct bytes bytes);
 /* Parses Go's notation, plus days of 24 hours: "300ms", "-1.5h", "1d2h". Returns false if the text
  * is not a duration, or overflows. */
 bool duration_parse(const char *text, int64_t *ret_ns);
+/* Is it a duration that duration_parse rejects only for its length? DURATION_LIMIT says so. */
+bool duration_overflows(const char *text);
+#define DURATION_LIMIT "must be at most 292 years (106751d)"
 
 #endif

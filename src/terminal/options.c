@@ -134,7 +134,10 @@ static bool value_set(struct option_value *value, const char *text, enum option_
         break;
     case OPTION_DURATION:
         if (!quantity_parse(value->option, text, &number))
-            return text_fail(error, "must be a duration with units, such as 100ms or 1m30s");
+            return text_fail(error, "%s",
+                             duration_overflows(text)
+                                 ? DURATION_LIMIT
+                                 : "must be a duration with units, such as 100ms or 1m30s");
         break;
     }
     int64_t given = number;

@@ -24,6 +24,7 @@ MISTAKES = [
     *((ONE + f"  m2: '{host}'", 3, "the host") for host in ("b:2379", "https://b", "10.0.0.256", "0.0.0.0", "::", "a b", "$(id)", "")),
     *((ONE + f"  m2: '{host}'\nsettings:\n  {setting}", 5, "only m2") for host, setting in [
         ("10.0.0.2", "listen-consul-dns: 10.0.0.2:8600"), ("fd00::2", "listen-consul-urls: http://127.0.0.1:1,http://[fd00::2]:8500")]),
+    (ONE + "".join(f"  m{n}: h{n}\n" for n in range(2, 33)), 33, "at most 31 members"),
     (ONE + "users:\n  root: {}", 4, "built in"), (ONE + "users:\n  peer-ca: {}", 4, "reserved"),
     (ONE + "users:\n  a: {rw: [a]}", 4, "unknown permission"), (ONE + "users:\n  a:\n    read:", 5, "no value"),
     (ONE + "peer-port: 2379", 3, "must differ"), (ONE + "client-port: 70000", 3, "65535"), (ONE + "tls: false", 3, "Helm"),
@@ -37,6 +38,7 @@ MISTAKES = [
         ("initial-cluster-state: new", "chosen by synod init"), ("force-new-cluster: true", "single start"),
         ("settings-stamp: ab", "chosen by synod init"),
         ("max-wals: 3", "no effect"), ("heartbeat-interval: soon", "heartbeat-interval"), ("election-timeout: 200", "5 times"),
+        ("auto-compaction-retention: 9999999h", "292 years"), ("grpc-keepalive-timeout: 9999999h", "292 years"),
         ("bcrypt-cost: 99", "from 4 to 31"), ("auto-compaction-retention: long", "hours"), ("auto-compaction-mode: revision", "revisions"),
         ("listen-peer-urls: http://0.0.0.0:2380", "https"), ("listen-client-urls: https://0.0.0.0:1", "client-port"),
         ("listen-consul-urls: 8500", "listen-consul-urls"), ("listen-zookeeper-urls: 0.0.0.0:2181", "zks://"),

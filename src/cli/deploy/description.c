@@ -211,8 +211,9 @@ static bool read_member(struct reading *r, const struct entry *entry)
             return FAIL(r, entry->line,
                         "%s and %s have the same host, %s; each member needs its own",
                         d->members[i].name, entry->key, host);
-    if (d->members_count == MEMBERS_MAX)
-        return FAIL(r, entry->line, "a cluster can have at most %d members", MEMBERS_MAX);
+    if (d->members_count ==
+        MEMBERS_MAX - 1) /* a member that joins or leaves needs the last index */
+        return FAIL(r, entry->line, "a cluster can have at most %d members", MEMBERS_MAX - 1);
     d->members[d->members_count++] =
         (struct described_member){.name = entry->key, .host = host, .line = entry->line};
     return true;

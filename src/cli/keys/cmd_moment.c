@@ -139,6 +139,8 @@ static bool parse_time(const char *text, int64_t *ret_ms)
 enum exit_code as_of_parse(const struct options *options, int64_t *ret_ms)
 {
     const char *text = options_string(options, "as-of");
+    if (duration_overflows(text))
+        return usage_error(options, "the age in --as-of " DURATION_LIMIT);
     if (!parse_time(text, ret_ms))
         return usage_error(options,
                            "--as-of takes a time like 2026-12-24T18:00:00Z, 2026-12-24, "

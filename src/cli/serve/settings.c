@@ -330,6 +330,8 @@ static bool read_compaction(struct serve *s)
     if (by_revision && !read_revisions(s, retention, &s->config.history_revisions))
         return text_fail(&s->error,
                          "--auto-compaction-retention must be a number of revisions in this mode");
+    if (!by_revision && duration_overflows(retention))
+        return text_fail(&s->error, "--auto-compaction-retention " DURATION_LIMIT);
     if (!by_revision && ms < 0)
         return text_fail(
             &s->error, "--auto-compaction-retention must be hours or a duration, such as 8 or 30m");
