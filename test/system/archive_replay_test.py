@@ -194,6 +194,8 @@ def check_apply_command(run, archive, check, time):
         result = exported(archive, "--as-of", time, *flags)
         check.equal("the export prints the command that restores all hosts", result["apply"],
                     f"synod apply {directory} --ssh --restore out.db --bump-revision {result['bump_revision']}")
+    said = backup_test.tool(run, run.binary, "archive", "export", archive.location, *archive.flags, "out.db", "--as-of", time, "--force")
+    check("the advice has no placeholder", "DIR" not in said and "\nsynod apply . --ssh --restore /" in said, said)
     if os.geteuid() == 0:
         os.chown(home, 1234, 1234)
         for user, owner in ((1234, 1234), (1235, 0)):

@@ -62,6 +62,10 @@ def test(run):
     check = cluster.Checks()
     source = run.cluster(1, name="first").start().members[0]
     jobs = {"stream": b64("jobs"), "group": b64("workers")}
+    publish(source, "only", [1])
+    save_small(run, check, source, "no keys")
+    check.equal("status has the revision of a backup without keys",
+                json.loads(tool(run, run.binary, "snapshot", "status", "no keys.db", "--json"))["revision"], 1)
     etcdctl(source, "put", "key", "v" * 9000)
     save_small(run, check, source, "one large value")
     publish(source, "small", range(50))

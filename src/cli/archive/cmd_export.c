@@ -7,6 +7,7 @@
 #include <libgen.h>
 #include <limits.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 
 static const struct option flags[] = {
@@ -161,6 +162,15 @@ static struct bytes cluster_directory(const struct options *options)
     return size == 0 ? bytes_text(".") : bytes_of(key, max_u64(size - 1, 1));
 }
 
+static void apply_command(char *into, size_t capacity, struct bytes directory, const char *path,
+                          int64_t bump)
+{
+    struct text apply = text_of(into, capacity);
+    text_shell_word(&apply, "synod apply ", directory);
+    text_shell_word(&apply, " --ssh --restore ", bytes_text(path));
+    text_print(&apply, " --bump-revision %" PRId64, bump);
+}
+
 static void print_result(const struct options *options, const struct replayed *replayed,
                          struct slot_digests digests, uint64_t size, int64_t bump)
 {
@@ -170,11 +180,8 @@ static void print_result(const struct options *options, const struct replayed *r
     text_shell_word(&restore, "synod snapshot restore ", bytes_text(path));
     text_print(&restore, " --bump-revision %" PRId64 " --mark-compacted", bump);
     char apply_line[8 * PATH_MAX + 128];
-    struct text apply = text_of(apply_line, sizeof apply_line);
     struct bytes directory = cluster_directory(options);
-    text_shell_word(&apply, "synod apply ", directory);
-    text_shell_word(&apply, " --ssh --restore ", bytes_text(path));
-    text_print(&apply, " --bump-revision %" PRId64, bump);
+    apply_command(apply_line, sizeof apply_line, directory, path, bump);
     if (options_bool(options, "json")) {
         struct json json = json_begin();
         json_text(&json, "file", path);
@@ -197,9 +204,15 @@ static void print_result(const struct options *options, const struct replayed *r
     if (replayed->time_ms != 0)
         printf(", %s", format_utc(replayed->time_ms).text);
     print_safely(stdout, ") to %s, %s.\n", path, format_size(size).text);
+    char absolute[PATH_MAX];
+    bool unknown = bytes_is(directory, "DIR");
+    if (unknown)
+        apply_command(apply_line, sizeof apply_line, bytes_text("."),
+                      realpath(path, absolute) != NULL ? absolute : path, bump);
     printf("To restore a cluster from synod init%s:\n%s\n",
-           bytes_is(directory, "DIR") ? ", copy the file to the machine with its directory, and run"
-                                      : "",
+           unknown ? ", run this in the directory that has its cluster.yaml.\nIf that is on "
+                     "another machine, copy the file there first"
+                   : "",
            apply_line);
     printf(
         "For another cluster, run this on each member, with its --data-dir, --name and --initial-* "

@@ -92,34 +92,6 @@ enum status database_sum_content(struct database *database, struct text *error)
     return good ? STATUS_OK : damaged(error, "tree");
 }
 
-/* --- Status ----------------------------------------------------------------------------------- */
-
-enum status database_status(const struct database *database, struct text *error,
-                            struct database_status *ret_status)
-{
-    if (is_legacy(database))
-        return legacy_backup_status(database, error, ret_status);
-    struct bolt_cursor buckets = bolt_buckets(&database->file);
-    struct bolt_cursor pairs;
-    struct bytes name;
-    struct bytes key;
-    struct bytes value;
-    *ret_status = (struct database_status){.size = database->file.pages * database->file.page_size};
-    while (bolt_next_bucket(&buckets, &name, &pairs)) {
-        bool keys = bytes_is(name, "key");
-        ret_status->hash = crc32c(ret_status->hash, name);
-        while (bolt_next(&pairs, &key, &value)) {
-            ret_status->hash = crc32c(crc32c(ret_status->hash, key), value);
-            ret_status->pairs++;
-            if (keys && key.size >= REVISION_SIZE)
-                ret_status->revision = (int64_t)load_be64(key.data);
-        }
-        if (pairs.failed)
-            buckets.failed = true;
-    }
-    return buckets.failed ? damaged(error, "tree") : STATUS_OK;
-}
-
 /* --- History ---------------------------------------------------------------------------------- */
 
 /* Decodes a pair of the bucket "key". Its key is the revision, and its value the change. */
@@ -411,4 +383,34 @@ enum status database_users(const struct database *database, struct users *users,
         return STATUS_OK;
     text_add(error, "is damaged in its users or roles");
     return STATUS_CORRUPT;
+}
+
+/* --- Status ----------------------------------------------------------------------------------- */
+
+enum status database_status(const struct database *database, struct text *error,
+                            struct database_status *ret_status)
+{
+    if (is_legacy(database))
+        return legacy_backup_status(database, error, ret_status);
+    struct bolt_cursor buckets = bolt_buckets(&database->file);
+    struct bolt_cursor pairs;
+    struct bytes name;
+    struct bytes key;
+    struct bytes value;
+    *ret_status = (struct database_status){.size = database->file.pages * database->file.page_size};
+    while (bolt_next_bucket(&buckets, &name, &pairs)) {
+        ret_status->hash = crc32c(ret_status->hash, name);
+        while (bolt_next(&pairs, &key, &value)) {
+            ret_status->hash = crc32c(crc32c(ret_status->hash, key), value);
+            ret_status->pairs++;
+        }
+        if (pairs.failed)
+            buckets.failed = true;
+    }
+    if (buckets.failed)
+        return damaged(error, "tree");
+    struct store_begin begin;
+    enum status status = read_begin(database, error, &begin);
+    ret_status->revision = begin.revision;
+    return status;
 }

@@ -30,7 +30,8 @@ enum status database_open(struct bytes bytes, bool unchecked, struct text *error
  * in that, but may lay out their pages differently. */
 enum status database_sum_content(struct database *database, struct text *error) MUST_CHECK;
 
-/* The output of `etcdctl snapshot status`, computed in the same way. */
+/* The output of `etcdctl snapshot status`, computed in the same way. Only the revision is that
+ * of a restore: etcdctl gives that of the last change in the file, or 0 if there is none. */
 struct database_status {
     uint32_t hash;
     int64_t revision;
