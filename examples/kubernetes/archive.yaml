@@ -16,7 +16,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: archive
-      image: localhost/synod:0.6.0
+      image: localhost/synod:0.7.0
       args:
         - archive
         - run

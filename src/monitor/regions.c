@@ -122,7 +122,9 @@ void regions_describe_reads(const struct monitor *m, struct text *line)
     }
     if (line->size > 0)
         text_print(line, " in the last %d s", PLAN_LOAD_S);
-    if (missed)
+    if (missed && machine_era(replica_machine(m->config.replica))->direct_acks)
+        text_add(line, " (direct acknowledgements rule them out: run `synod member acks leader`)");
+    else if (missed)
         text_add(line, " (other reads waited for a write or a lease; if you have set --read-lease, "
                        "it must be at least four round trips on all members)");
     if (by_quorum != 0)

@@ -4,6 +4,7 @@
 With --measure N, it only times an import of N keys from Consul."""
 import base64
 import http.server
+import itertools
 import json
 import os
 import ssl
@@ -194,6 +195,7 @@ class Mock(http.server.ThreadingHTTPServer):
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
+        self.indexes = itertools.count(1000, 100)  # a source that goes back is refused
         self.reset()
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -201,7 +203,7 @@ class Mock(http.server.ThreadingHTTPServer):
         pass  # an import that fails closes its connection early
 
     def reset(self, **changes):
-        self.keys, self.index, self.hidden = {f"k{i:03}": b"v" for i in range(100)}, 10, ()
+        self.keys, self.index, self.hidden = {f"k{i:03}": b"v" for i in range(100)}, next(self.indexes), ()
         self.framing, self.fields, self.batch_max = "chunked", "", 64
         self.before_list = self.before_read = lambda: None
         self.tamper = lambda _, response: response
@@ -230,7 +232,7 @@ def changing_sources(check, importer, mock):
         if importer.member.http.get("kv/k000?raw").text == "mine":
             importer.member.http.put("kv/k000", "another client's")
     report, _ = importer(mock.reset(before_read=first_time(change)), "--replace")
-    check("a source that changes is read again", report["source_index"] == 11 and mock.copied_to(importer.member), report)
+    check("a source that changes is read again", report["source_index"] == mock.index and mock.copied_to(importer.member), report)
     importer.fails("a source that keeps changing", 1, "still receiving writes", mock.reset(before_list=churn), "--replace")
     importer.fails("another writer at the target", 1, "the key k000 differs",
                    mock.reset(keys={"k000": b"mine"}, before_list=interfere), "--replace")

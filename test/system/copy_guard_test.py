@@ -5,6 +5,7 @@ import dataclasses
 import json
 import os
 import pty
+import shutil
 import signal
 import subprocess
 
@@ -226,6 +227,42 @@ def repeated_after_rebuild(t):
     t.expect("--replace refuses a rebuilt source, also with idle data", "--replace", 1, REPLACED)
 
 
+def repeated_after_restore(t):
+    t.source.save()
+    t.source.put(t.source.port, "old0", b"lost")
+    t.expect("the first run", "--replace", 0)
+    t.source.replace(restored=True)
+    t.source.reconnect()
+    t.expect("--replace refuses a restored source", "--replace", 1, REPLACED)
+
+
+def brief_clients(t):
+    t.expect("the first run", "--replace", 0)
+    t.source.put(t.port, "new0", b"v")
+    running = Command(t.run, f"copy-{next(names)}", *t.words("--replace"))
+    cluster.wait_until("its end", lambda: not t.has("old0") or running.process.poll() is not None, pause=0.2)
+    running.ends(t.checks, "clients that connect for each request count", 1, "--overwrite")
+
+
+def restored_with_logins(t):
+    """etcd does not answer a token that is newer than its log."""
+    for words in "user add root:secret", "user grant-role root root", "auth enable":
+        subprocess.run(["etcdctl", "--endpoints", t.source.server.endpoint, *words.split()], check=True, capture_output=True)
+    t.source.server.kill()
+    shutil.copytree(t.source.server.data, t.source.server.data + ".saved")
+    t.source.server.start()
+    put = ["etcdctl", "--endpoints", t.source.server.endpoint, "--user=root:secret", "--command-timeout=60s", "--dial-timeout=60s", "put"]
+    for number in range(10):
+        subprocess.run([*put, f"later{number}", "v"], check=True, capture_output=True)
+    running = Command(t.run, f"copy-{next(names)}", *t.words("--user=root:secret", "--timeout=5s"))
+    running.says("following")
+    t.source.server.kill()
+    shutil.rmtree(t.source.server.data)
+    os.rename(t.source.server.data + ".saved", t.source.server.data)
+    t.source.server.start()
+    t.stops("when a source with logins is restored", running, [REPLACED])
+
+
 def resumed_mirror(t):
     running = Command(t.run, f"copy-{next(names)}", *t.words("--rev=5"))
     running.says("following")
@@ -300,6 +337,9 @@ TABLE = {
     emptied_by_clients: [CONSUL],
     used_while_unfinished: [ZOOKEEPER, CONSUL],
     repeated_after_rebuild: [ZOOKEEPER, CONSUL],
+    repeated_after_restore: [ZOOKEEPER, CONSUL],
+    brief_clients: [CONSUL],
+    restored_with_logins: [MIRROR],
     resumed_mirror: [MIRROR],
     finished_then_rebuilt: [LIVE],
     slow_link: [IMPORT, ZOOKEEPER, CONSUL],

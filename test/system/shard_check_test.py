@@ -59,7 +59,8 @@ def clients(run, check, split):
 def settings(run, check, split):
     source = split.source
     check.equal("Kubernetes needs its local keys", Split(run, source, split.target, "/registry/events/").findings(),
-                (1, {"local_keys": "problem"}))
+                (1, {"local_keys": "problem", "no_keys": "warning"}))
+    check.equal("--to should list all members", Split(run, split.target, source).findings()[1].get("endpoints"), "warning")
     source.as_root("limit", "set", "--prefix", "/orders/big/", "--space", "1GiB")
     source.as_root("limit", "set", "--prefix", "/other/", "--space", "1GiB")
     said = split("--check").stdout

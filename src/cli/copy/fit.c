@@ -12,6 +12,12 @@ static const struct rpc_method rpc_import_limits = {
     "/synod.v1.Import/Limits", &synod__v1__import_limits_response__descriptor, NULL};
 static const Synod__V1__ImportLimitsRequest empty = SYNOD__V1__IMPORT_LIMITS_REQUEST__INIT;
 
+bool check_needs_root(const struct grpc_status *status)
+{
+    return (status->code == GRPC_PERMISSION_DENIED || status->error == ERROR_NO_USER) &&
+           strstr(status->message, "until authentication is enabled") == NULL;
+}
+
 /* NULL after a failure, or if the target lacks the method. */
 static const void *ask(struct import *import, const struct rpc_method *method)
 {
@@ -20,8 +26,7 @@ static const void *ask(struct import *import, const struct rpc_method *method)
     enum exit_code code = session_try(import->session, method, &empty.base);
     if (import->session->rpc.status.code == GRPC_UNIMPLEMENTED)
         return NULL;
-    enum server_error error = import->session->rpc.status.error;
-    if (error == ERROR_DENIED || error == ERROR_NO_USER)
+    if (check_needs_root(&import->session->rpc.status))
         import_fail(import, code,
                     "this cluster says \"%s\": log in as a user with the root role (--user)",
                     import->session->rpc.status.message);

@@ -12,6 +12,7 @@ const struct rpc_method rpc_import_clients = {
 #define OWN_SOURCE(sign)                                                                           \
     "the source is a member of this cluster" sign ": give the address of the old servers, and "    \
     "the new cluster's in --endpoints. If clients have already switched, do not import again"
+#define CONSUL_WAIT_MS 2000U /* for clients that connect for each request */
 #define OVERWRITE "To delete or overwrite it anyway, add --overwrite"
 
 static const char *entries(const struct import *import, uint64_t count)
@@ -97,12 +98,14 @@ struct use {
     bool consul;
     bool answered;
     bool found;
+    uint64_t connections; /* that Consul's clients have ever opened */
 };
 
 static void take_use(void *owner, const Synod__V1__ImportClientsResponse *response)
 {
     struct use *use = owner;
     use->answered = true;
+    use->connections += response->consul_connections_total;
     use->found |= use->consul ? response->consul_sessions + response->consul_connections > 0
                               : response->has_zookeeper_clients;
 }
@@ -114,6 +117,13 @@ static bool is_in_use(struct import *import, struct text *text)
     const char *protocol = import->consul ? "Consul" : "ZooKeeper";
     struct use use = {.consul = import->consul};
     struct check_name silent = guard_ask_members(import->session, &request, take_use, &use);
+    if (import->consul && !use.found) {
+        uint64_t before = use.connections;
+        use.connections = 0;
+        uv_sleep(CONSUL_WAIT_MS);
+        (void)guard_ask_members(import->session, &request, take_use, &use);
+        use.found |= use.connections > before;
+    }
     if (use.found)
         text_print(text, "this cluster has %s clients or sessions", protocol);
     else if (silent.text[0] != '\0' && (import->consul || !use.answered))
@@ -152,10 +162,21 @@ static void refuse_filled(struct import *import)
                       (const char *)import->path.data, after);
 }
 
-/* Who has made the entries differ. */
-static const char *culprit(const struct import *import)
+struct changes {
+    char text[160];
+};
+
+static struct changes changes_of_clients(const struct import *import,
+                                         const struct evidence *evidence)
 {
-    return import->earlier.unmarked ? "clients or the source have" : "clients have";
+    struct changes changes = {"clients may have deleted data since the last import"};
+    if (evidence->newer > 0)
+        (void)snprintf(changes.text, sizeof changes.text,
+                       "clients%s have changed the data since the last import (%" PRIu64
+                       " newer %s)",
+                       import->earlier.unmarked ? " or the source" : "", evidence->newer,
+                       entries(import, evidence->newer));
+    return changes;
 }
 
 /* A rehearsal, or --overwrite. */
@@ -167,9 +188,8 @@ static void announce_loss(struct import *import, const struct evidence *evidence
                       evidence->held, entries(import, evidence->held));
     if (evidence->changed)
         check_finding(import, FINDING_WARNING, "newer_data",
-                      "%s changed the data since the last import: %" PRIu64
-                      " newer %s will be deleted or overwritten, and deletions will be undone",
-                      culprit(import), evidence->newer, entries(import, evidence->newer));
+                      "%s. This run deletes or overwrites what is newer",
+                      changes_of_clients(import, evidence).text);
     if (import->check.problems == 0 && isatty(STDIN_FILENO) == 1 &&
         !options_bool(import->options, "overwrite"))
         import_confirm(import, "nothing was written");
@@ -190,16 +210,12 @@ static void check_loss(struct import *import, const struct evidence *evidence)
                       why);
     else if (guarded && is_in_use(import, &use))
         check_finding(import, FINDING_PROBLEM, "in_use",
-                      "%s changed the data since the last import (%" PRIu64
-                      " newer %s), and %s. If clients have switched over, do not import "
-                      "again. " OVERWRITE,
-                      culprit(import), evidence->newer, entries(import, evidence->newer), reason);
+                      "%s, and %s. If clients have switched over, do not import again. " OVERWRITE,
+                      changes_of_clients(import, evidence).text, reason);
     else if (guarded && evidence->filled && !import->earlier.unmarked &&
              !options_bool(import->options, "replace"))
-        check_finding(import, FINDING_PROBLEM, "newer_data",
-                      "clients have changed the data since the import was interrupted (%" PRIu64
-                      " newer %s). To undo their changes, add --replace",
-                      evidence->newer, entries(import, evidence->newer));
+        check_finding(import, FINDING_PROBLEM, "newer_data", "%s. To undo that, add --replace",
+                      changes_of_clients(import, evidence).text);
     else
         announce_loss(import, evidence, why);
 }

@@ -210,12 +210,14 @@ static bool on_reply(void *owner, const struct synod_reply *reply)
     }
     if (news && reply->cluster_id != 0 && reply->cluster_id != c->identity.cluster_id)
         c->identity.generation = 0;
-    if (c->identity.generation != generations(c) && (news || away_ms == 0)) {
+    if (c->identity.generation != generations(c) &&
+        (news || c->source->synod->home.connection.state == GRPC_READY)) {
         c->identity.hurries = true;
         copier_identify(c);
         c->identity.hurries = false;
         if (c->identity.unreachable) {
             c->identity.unreachable = false;
+            source_forget_login(c->source);
             c->import->code = EXIT_CODE_OK;
             w->again = news;
             return !news;

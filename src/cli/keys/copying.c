@@ -75,6 +75,11 @@ void source_report_back(const struct session *source)
     print_safely(stderr, "synod %s: reachable again; continuing\n", source->command);
 }
 
+void source_forget_login(struct session *source)
+{
+    source->synod->home.logged_in = false;
+}
+
 enum exit_code source_try(struct session *source, const struct rpc_method *method,
                           const ProtobufCMessage *request)
 {
@@ -84,6 +89,7 @@ enum exit_code source_try(struct session *source, const struct rpc_method *metho
     source_report_away(source, source->rpc.status.message);
     while (code == EXIT_CODE_UNREACHABLE) {
         usleep(SOURCE_PAUSE_US);
+        source_forget_login(source);
         code = session_try(source, method, request);
     }
     if (code == EXIT_CODE_OK)

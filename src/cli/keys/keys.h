@@ -109,6 +109,8 @@ enum exit_code try_patiently(struct session *session, const struct rpc_method *m
 /* Tell the user that the command waits for its source, and that it has stopped waiting. */
 void source_report_away(const struct session *source, const char *reason);
 void source_report_back(const struct session *source);
+/* A restored etcd never answers a call with a token from after its backup. */
+void source_forget_login(struct session *source);
 /* session_try for a read, repeated while a source that was reached before is away. */
 enum exit_code source_try(struct session *source, const struct rpc_method *method,
                           const ProtobufCMessage *request);

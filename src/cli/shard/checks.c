@@ -50,8 +50,9 @@ static void check_endpoints(struct mover *m, struct session *side, uint64_t id)
         else if (response != NULL && response->header != NULL && response->header->cluster_id != id)
             problem = "belongs to another cluster than the others: list the members of one cluster";
         if (response == NULL && problem == NULL && side == m->target)
-            print_safely(stderr, "warning: the target's endpoint %s does not answer: %s\n",
-                         side->endpoints[i].text, all[i].rpc.status.message);
+            check_finding(&m->import, FINDING_WARNING, "endpoints",
+                          "the target's endpoint %s does not answer: %s", side->endpoints[i].text,
+                          all[i].rpc.status.message);
         if (problem != NULL)
             import_fail(&m->import, EXIT_CODE_FAILED, "the %s's endpoint %s %s", name_of(m, side),
                         side->endpoints[i].text, problem);
@@ -80,7 +81,7 @@ static uint64_t identify(struct mover *m, struct session *side, bool etcd_allowe
         m->copier.source_range = &rpc_range;
         code = session_try(side, &rpc_range, &request.base);
     }
-    if (side->rpc.status.code == GRPC_PERMISSION_DENIED || side->rpc.status.error == ERROR_NO_USER)
+    if (check_needs_root(&side->rpc.status))
         import_fail(&m->import, code,
                     "the %s says \"%s\": log in there as a user with the root role (%s)",
                     name_of(m, side), side->rpc.status.message, user_flag(m, side));

@@ -110,6 +110,23 @@ static void check_credentials(struct mover *m)
     session_release(&proxy);
 }
 
+/* Proxies and clients dial only these addresses. */
+static void check_endpoints(struct mover *m)
+{
+    Etcdserverpb__MemberListRequest request = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
+    const Etcdserverpb__MemberListResponse *list =
+        copier_ask(&m->copier, m->target, &rpc_member_list, &request.base);
+    size_t voters = 0;
+    for (size_t i = 0; list != NULL && i < list->n_members; i++)
+        voters += !list->members[i]->islearner;
+    if (m->target->endpoints_count < voters)
+        check_finding(&m->import, FINDING_WARNING, "endpoints",
+                      "--to has %zu address%s for the target's %zu voters, so clients cannot fail "
+                      "over to the others: list all, unless that is a load balancer",
+                      m->target->endpoints_count, m->target->endpoints_count == 1 ? "" : "es",
+                      voters);
+}
+
 /* --- Limits ----------------------------------------------------------------------------------- */
 
 static bool has_limit(const Synod__V1__LimitsResponse *list, const Synod__V1__Limit *limit)
@@ -157,6 +174,10 @@ static void announce(struct mover *m)
     const Etcdserverpb__RangeResponse *found =
         copier_ask(&m->copier, m->source, &rpc_shard_range, &request.base);
     bool asks = !import->check.only && !options_bool(import->options, "yes");
+    if (found != NULL && found->count == 0)
+        check_finding(import, FINDING_WARNING, "no_keys",
+                      "no key has the prefix %s: make sure that it is spelled correctly",
+                      check_name(bytes_text(m->prefix)).text);
     if (found == NULL || (import->check.problems > 0 && !import->check.only) ||
         (import->check.only && m->target->json))
         return;
@@ -174,6 +195,7 @@ void mover_check_hazards(struct mover *m, int64_t revision)
     m->import.state = "checking";
     check_direct_clients(m);
     check_credentials(m);
+    check_endpoints(m);
     check_limits(m);
     m->import.reported_ns = uv_hrtime(); /* progress is shown only if the keys take long to read */
     preflight_sizes(&m->copier, revision);

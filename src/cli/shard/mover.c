@@ -281,6 +281,7 @@ static void run_rounds(struct mover *m)
         waiting = !decided && waits_for_source(m, waiting);
         if (waiting) {
             uv_sleep(AWAY_PAUSE_MS);
+            source_forget_login(m->source);
             forget_failure(m);
             continue;
         }

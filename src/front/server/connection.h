@@ -74,18 +74,19 @@ struct front_socket {
     struct io_thread *io;
     struct net_stream stream;
     struct front_protocol *protocol;
-    const struct transport *transport; /* NULL until the first bytes are recognized */
-    void *state;                       /* the transport's */
-    struct front_session *session;     /* exists while there is a transport */
-    struct timer timer;                /* handshake, idle or write timeout */
-    enum limit timer_limit;            /* which of these it is */
-    size_t unsent;                     /* bytes of the pending write when the timer was set */
-    uint32_t write_max;                /* smaller on a slow link */
-    uint32_t blocked_size;             /* of the pending write */
-    uint64_t blocked_ms;               /* when it began */
-    struct timer stall_timer;          /* runs while a request may be unfinished */
-    struct packet_cursor {             /* for record_per_packet: a packet can span several writes */
-        uint32_t left;                 /* bytes of its body, once the header is complete */
+    struct front_protocol *accepted_for; /* which counts it; may be NULL */
+    const struct transport *transport;   /* NULL until the first bytes are recognized */
+    void *state;                         /* the transport's */
+    struct front_session *session;       /* exists while there is a transport */
+    struct timer timer;                  /* handshake, idle or write timeout */
+    enum limit timer_limit;              /* which of these it is */
+    size_t unsent;                       /* bytes of the pending write when the timer was set */
+    uint32_t write_max;                  /* smaller on a slow link */
+    uint32_t blocked_size;               /* of the pending write */
+    uint64_t blocked_ms;                 /* when it began */
+    struct timer stall_timer;            /* runs while a request may be unfinished */
+    struct packet_cursor { /* for record_per_packet: a packet can span several writes */
+        uint32_t left;     /* bytes of its body, once the header is complete */
         uint8_t header_taken;
     } packet;
     uint8_t silent_checks; /* by stall_timer, since the last byte arrived */

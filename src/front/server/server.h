@@ -145,6 +145,7 @@ struct front_protocol {
     bool record_per_packet;    /* with TLS, a record ends after each length-prefixed packet */
     /* Appends the protocol's metrics, if it has a listener. May be NULL. */
     void (*metrics)(struct front_protocol *protocol, struct front *front, struct buffer *out);
+    uint64_t accepted;            /* connections ever; core only */
     _Atomic uint32_t connections; /* that are open */
 };
 

@@ -51,7 +51,6 @@ static struct front_socket *socket_new(struct io_thread *io, struct front_protoc
     struct front_socket *socket = mem_zero(io->mem, sizeof *socket);
     socket->io = io;
     socket->protocol = protocol;
-    protocol->connections++;
     socket->write_max = FRONT_GATHER_SIZE;
     list_init(&socket->dirty);
     list_init(&socket->spare);
@@ -82,7 +81,8 @@ void front_socket_close(struct front_socket *socket)
     if (socket->closing)
         return;
     socket->closing = true;
-    socket->protocol->connections--;
+    if (socket->accepted_for != NULL)
+        socket->accepted_for->connections--;
     list_remove(&socket->dirty);
     if (!list_empty(&socket->spare))
         socket->io->front->spares_count--;
@@ -170,12 +170,8 @@ static void receive_first(struct front_socket *socket, struct bytes bytes)
     struct bytes more = bytes_take(&rest, SOCKET_SNIFF_MAX - socket->sniffed_size);
     memcpy(socket->sniffed + socket->sniffed_size, more.data, more.size);
     struct bytes first = bytes_of(socket->sniffed, socket->sniffed_size + more.size);
-    if (socket->protocol == front->clients && shared != NULL &&
-        first.data[0] == shared->first_byte) {
-        socket->protocol->connections--;
+    if (socket->protocol == front->clients && shared != NULL && first.data[0] == shared->first_byte)
         socket->protocol = shared;
-        shared->connections++;
-    }
     const struct transport *transport = recognize(socket->protocol, first);
     if (transport == NULL) {
         ensure(first.size < SOCKET_SNIFF_MAX);
@@ -482,6 +478,8 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
     struct net_tls *tls = listener->tls ? front->config.tls : NULL;
     struct front_protocol *protocol = listener->protocol;
     struct front_socket *socket = socket_new(io, protocol);
+    socket->accepted_for = protocol;
+    protocol->connections++;
     io->handles++;
     int error = net_stream_accept(&socket->stream, &io->net, queue, &events);
     if (!socket_admit(socket) || io->stopping) {
@@ -489,6 +487,7 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
         return;
     }
     io_count(io, NULL, CONNECTIONS_ACCEPTED, 1);
+    protocol->accepted++;
     if (tls != NULL)
         net_stream_secure(&socket->stream, tls, listener->plain);
     if (tls != NULL && protocol->certificate_optional)
@@ -511,6 +510,8 @@ void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff,
                         struct front_protocol *protocol, struct bytes bytes)
 {
     struct front_socket *socket = socket_new(io, protocol);
+    socket->accepted_for = protocol;
+    protocol->connections++;
     socket->host = host;
     io->handles++;
     if (net_stream_adopt(&socket->stream, &io->net, handoff, &events) != 0) {

@@ -56,6 +56,7 @@ static void call_read_keys(struct call *call, const void *message)
         size += entry.key.size + entry.value.size;
     }
     response.more = cursor.more;
+    response.raised_index = consul_indexes(front_machine(call->front))->bump;
     response.index =
         consul_prefix_index(front_machine(call->front), message_bytes(request->prefix));
     response.value_bytes_max = call->front->config.editing.consul_bytes_max;

@@ -250,8 +250,10 @@ static void call_clients(struct call *call, const void *message)
                       "synod: a prefix may have at most 256 bytes"))
         return;
     describe_sessions(front_machine(front), request, &response);
-    if (front->config.consul_protocol != NULL)
+    if (front->config.consul_protocol != NULL) {
         response.consul_connections = front->config.consul_protocol->connections;
+        response.consul_connections_total = front->config.consul_protocol->accepted;
+    }
     if (request->observe)
         direct_observe(front, message_bytes(request->prefix));
     const struct direct_clients *direct = front->direct;

@@ -19,6 +19,8 @@
  * its clients migrate. */
 #define INDEX_BUMP (UINT64_C(1) << 32)
 
+#define SOURCE_INDEX_MAX (RECORD_MARK_STEP / 2) /* that can be recorded */
+
 #define UNREADABLE                                                                                 \
     "the source lists the key %.*s, but does not return its value: use a token that can read it"
 #define FIND_OUT "import again"
@@ -50,6 +52,7 @@ struct copy {
     bool overtaken;      /* a key's index is at least as high at the source as in the cluster */
     bool lacks_keys;     /* the cluster does, of the source's */
     uint64_t index;      /* the cluster's highest under the prefix */
+    uint64_t raised_index;
     uint64_t value_bytes_max; /* for the cluster's Consul clients; 0: unknown */
 
     /* Of the source's keys, for the checks. The names are in `names`. */
@@ -170,6 +173,7 @@ static void scan(struct copy *c,
         const Synod__V1__ReadKeysResponse *page = session_response(c->import->session);
         c->value_bytes_max = page->value_bytes_max;
         c->index = max_u64(c->index, page->index);
+        c->raised_index = page->raised_index;
         for (size_t i = 0; going(c) && i < page->n_keys; i++) {
             const Synod__V1__ConsulKey *key = page->keys[i];
             c->index = max_u64(c->index, key->modify_index);
@@ -212,12 +216,14 @@ static void verify(struct copy *c)
                     c->compared, keyspace_rows(c->names));
 }
 
-/* Later writes get a higher index than the mark, by which another import recognizes them. */
-static void set_mark(struct copy *c)
+/* Later writes get a higher index than the mark, by which another import recognizes them. The
+ * cluster also remembers to which index it was raised, so the excess records the source's index. */
+static void set_mark(struct copy *c, uint64_t source_index)
 {
     Synod__V1__RaiseIndexRequest request = SYNOD__V1__RAISE_INDEX_REQUEST__INIT;
-    request.index = c->import->mark =
-        min_u64((c->index / RECORD_MARK_STEP + 1) * RECORD_MARK_STEP, CONSUL_INDEX_MAX);
+    c->import->mark = min_u64((c->index / RECORD_MARK_STEP + 1) * RECORD_MARK_STEP,
+                              CONSUL_INDEX_MAX - RECORD_MARK_STEP);
+    request.index = c->import->mark + (source_index < SOURCE_INDEX_MAX ? source_index : 0);
     call(c, &rpc_raise_index, &request.base);
     record_mark(c->import);
 }
@@ -231,11 +237,22 @@ static void mark_after_failure(struct copy *c)
         return;
     import->code = EXIT_CODE_OK;
     scan(c, note_existing);
-    set_mark(c);
+    set_mark(c, 0);
     import->code = code;
 }
 
 /* --- Identifying the source ------------------------------------------------------------------- */
+
+/* The source's index when the last import finished, if that was of this prefix; or 0. */
+static uint64_t earlier_index(const struct copy *c)
+{
+    const struct import_earlier *earlier = &c->import->earlier;
+    uint64_t excess = c->raised_index - 1 - earlier->mark;
+    return earlier->own && !earlier->unmarked && c->raised_index > earlier->mark &&
+                   excess < SOURCE_INDEX_MAX
+               ? excess
+               : 0;
+}
 
 /* A key's index never decreases. After raise_index, this cluster's are far above the source's. */
 static void recognize(struct copy *c, const struct consul_entry *entry)
@@ -419,6 +436,10 @@ static void check_entry(struct copy *c, const struct consul_entry *entry)
     c->same_index += same && index == entry->modify_index;
     c->overtaken |= index != 0 && index <= entry->modify_index;
     c->evidence.newer += !same && index > import->earlier.mark;
+    if (!same && index != 0 && index <= import->earlier.mark &&
+        entry->modify_index <= earlier_index(c))
+        evidence_contradict(&c->evidence, "has an older version of the key %.*s",
+                            QUOTED(entry->key));
     if (!import->check.compares)
         return;
     if (!same)
@@ -471,9 +492,9 @@ static void check_existing(struct copy *c)
     }
 }
 
-/* The cluster does not keep the source's indexes, so an earlier run is recognized by names alone.
- * An import leaves higher indexes than the source's. Without that sign, a run raises them to see
- * whether the source follows. */
+/* Without earlier_index, an earlier run is recognized by names alone. An import leaves higher
+ * indexes than the source's. Without that sign, a run raises them to see whether the source
+ * follows. */
 static void check_source(struct copy *c)
 {
     struct import *import = c->import;
@@ -481,7 +502,10 @@ static void check_source(struct copy *c)
     evidence->filled = keyspace_rows(c->stored) > 0;
     evidence->changed =
         evidence->newer > 0 || (c->lacks_keys && !import->earlier.unmarked && c->index > 0 &&
-                                c->index - 1 > import->earlier.mark);
+                                c->index - 1 - earlier_index(c) > import->earlier.mark);
+    if (evidence->filled && import->zxid < earlier_index(c))
+        evidence_contradict(evidence, "is at index %" PRIu64 ", but %" PRIu64 " was already copied",
+                            import->zxid, earlier_index(c));
     if (import->earlier.resumes && !options_bool(import->options, "replace") &&
         2 * evidence->confirmed < evidence->held)
         evidence_contradict(evidence, "lacks most of the keys that were copied");
@@ -591,7 +615,7 @@ static void run(struct copy *c)
     if (!going(c))
         mark_after_failure(c);
     verify(c);
-    set_mark(c);
+    set_mark(c, import->zxid);
     if (!going(c) && !import->superseded && !import->refused)
         fputs("The import is incomplete. To finish it, run it again.\n", stderr);
     check_locks(import);
