@@ -68,6 +68,8 @@ enum exit_code fake_call(struct session *session, const struct rpc_method *metho
                          const ProtobufCMessage *request)
 {
     (void)session, (void)method;
+    if (request->descriptor != &synod__v1__graft_request__descriptor)
+        return EXIT_CODE_OK;
     const Synod__V1__GraftRequest *graft = (const void *)request;
     for (size_t i = 0; i < graft->n_nodes; i++)
         ensure(znode_path_valid(bytes_pb(graft->nodes[i]->path)));
@@ -100,7 +102,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ensure(options_parse(&options, cmd_import.spec, 3, argv) == OPTIONS_RUN);
     packets = reader_of(bytes_of(data, size));
     packets_taken = 0;
-    import = (struct import){&session, &options, .path = bytes_text("/"), .state = "copying"};
+    import = (struct import){
+        .session = &session, .options = &options, .path = bytes_text("/"), .state = "copying"};
     arena_init(&import.arena, cli_mem());
     import_live(&import, bytes_text("127.0.0.1:1"));
     arena_release(&import.arena);
