@@ -144,7 +144,7 @@ static void init_parts(struct replica *r)
     handshake_init(r);
     bootstrap_init(r);
     recovery_init(r);
-    reads_init(r);
+    reads_init(r, prefixes_scope(&r->config));
     disks_init(r);
     snapshots_init(r);
     compaction_init(r);

@@ -15,9 +15,9 @@
 
 #define ROUND_SLOW_NS (500 * MILLISECOND)
 
-void reads_init(struct replica *r)
+void reads_init(struct replica *r, struct blob *scope)
 {
-    r->reads.scope = prefixes_scope(&r->config);
+    r->reads.scope = scope;
     r->reads.kinds = r->reads.scope != NULL ? READS_KINDS : 1;
     list_init(&r->reads.waiting[READS_WHOLE]);
     list_init(&r->reads.waiting[READS_COVERED]);

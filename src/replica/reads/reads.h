@@ -5,7 +5,8 @@
 
 #include "replica/internal.h"
 
-void reads_init(struct replica *r);
+/* Takes the result of prefixes_scope. */
+void reads_init(struct replica *r, struct blob *scope);
 void reads_release(struct replica *r);
 /* The scope of this member's follower lease, borrowed; NULL: it has no prefixes. */
 struct blob *reads_scope(const struct replica *r);
