@@ -193,7 +193,7 @@ static void a_round_that_the_end_of_an_era_overtook_says_nothing(void **state)
     struct replica r = {.world = &clock_world, .config.staleness_ns = BOUND};
     uint64_t age;
     clock_ns = SEC;
-    reads_init(&r);
+    reads_init(&r, NULL);
     r.reads.rounds[0] = (struct read_round){
         .token = 1, .slot = 10, .asked_ns = clock_ns, .until = TIME_NEVER, .confirmed = true};
     list_init(&r.reads.rounds[0].requests);
