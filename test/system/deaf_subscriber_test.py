@@ -6,6 +6,7 @@ import signal
 import subprocess
 
 import cluster
+import consul_cluster
 import etcd_api as api
 import grpc
 from disk_test import fill
@@ -35,7 +36,7 @@ def closed_without_gap(check, what, clients):
 
 
 def test(run):
-    check, made = cluster.Checks(), run.cluster(extra=["--snapshot-count=20"])
+    check, made = cluster.Checks(), consul_cluster.Synod(run, extra=["--snapshot-count=20"])
     leader, follower, _ = made.members
     os.makedirs(follower.data)
     subprocess.run(["mount", "-n", "-t", "tmpfs", "-o", "size=256m,mode=700", "none", follower.data], check=True)
@@ -48,7 +49,7 @@ def test(run):
     check("the log says why", cluster.wait_until("the warning", lambda: "missed-messages" in follower.log_tail(1000)))
 
     made.settle(120)
-    deaf = subscribe(follower)
+    deaf, redis = subscribe(follower), Client(follower.client_port)
     watch = follower.api.Watch(iter([api.WatchRequest(create_request=api.WatchCreateRequest(key=b"k"))]),
                                metadata=[("hasleader", "true")], timeout=120)
     next(watch)
@@ -60,6 +61,10 @@ def test(run):
     said = subprocess.run([run.binary, "get", "app/k", "--endpoints", follower.client_url, *made.client_flags()],
                           env=run.environment(), capture_output=True, text=True, check=False)
     check("so does a command", said.returncode == 4 and "disk is full" in said.stderr, said)
+    said = redis("XLEN s")
+    check("and Redis", "TRYAGAIN this member's disk is full" in str(said), said)
+    said = follower.http.get("kv/app/k?consistent")
+    check("and Consul", said.status == 500 and said.text.startswith("No cluster leader") and "disk is full" in said.text, said)
     page = cluster.http_get(follower.client_url + "/readyz", 60)[1]
     check("and /readyz", "linearizable_read failed: the disk is full" in page, page)
     check.equal("the leader's subscriber has every message", [int(steady.read()[-1]) for _ in range(80)], 2 * list(range(40)))

@@ -15,6 +15,9 @@ unsigned consul_status_of(enum grpc_code code)
 }
 
 static const struct failure no_leader = {GRPC_UNAVAILABLE, "No cluster leader"};
+static const struct failure behind = {
+    GRPC_UNAVAILABLE, "No cluster leader can be followed by this member, because its disk is full "
+                      "or hangs. Try another member."};
 static const struct failure stopped = {GRPC_UNAVAILABLE,
                                        "The member is shutting down. Try another member."};
 static const struct failure timed_out = {
@@ -100,6 +103,7 @@ static struct failure of_refusal(enum refusal refusal)
 }
 
 const struct error_texts consul_errors = {.faults = {[FAULT_NO_LEADER] = &no_leader,
+                                                     [FAULT_BEHIND] = &behind,
                                                      [FAULT_STOPPED] = &stopped,
                                                      [FAULT_DEADLINE] = &timed_out,
                                                      [FAULT_OVERLOADED] = &overloaded,

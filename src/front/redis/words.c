@@ -75,6 +75,8 @@ bool redis_succeeded(struct redis_request *request, enum status status, bool wri
     request->meter.refused |= status == STATUS_NO_SPACE || status == STATUS_BUSY;
     if (status == STATUS_NO_SPACE || status == STATUS_TOO_LARGE)
         return redis_fail(request, status == STATUS_NO_SPACE ? no_memory : too_large);
+    if (front_blames_disk(request->client->front->carrier, status))
+        return redis_fail(request, "TRYAGAIN this member's disk is full; nothing was changed");
     bool unsure = written && status != STATUS_NO_LEADER && status != STATUS_BUSY &&
                   status != STATUS_INSTALLING;
     return redis_fail_for(

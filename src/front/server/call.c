@@ -449,7 +449,10 @@ struct failure call_failure(const struct call *call, enum status status, enum re
         status != STATUS_OK ? errors->of_status(status) : errors->of_refusal(refusal);
     if (call_method(call)->reword != NULL)
         call_method(call)->reword(call, status, refusal, &failure);
-    if (call->stream.session->of_operator && front_blames_disk(call->front, status))
+    bool behind = front_blames_disk(call->front, status);
+    if (behind && errors->faults[FAULT_BEHIND] != NULL)
+        failure = *errors->faults[FAULT_BEHIND];
+    else if (behind && call->stream.session->of_operator)
         failure.text =
             "synod: this member's disk is full, so it has fallen behind: try another member";
     failure.text = access_explain(call->front, refusal, failure.text);

@@ -132,13 +132,14 @@ static bool is_behind(struct front *front)
  * `synod` command only its start. */
 static void fail_behind(struct call *call)
 {
+    const struct front_session *session = call->stream.session;
     call_log_limit(call, LIMIT_BEHIND);
-    if (call->stream.session->of_operator)
+    if (session->of_operator)
         call_fail(call, (struct failure){GRPC_UNAVAILABLE,
                                          "etcdserver: no leader can be followed by this member, "
                                          "because its disk is full or hangs"});
     else
-        call_fault(call, FAULT_NO_LEADER);
+        call_fault(call, session->errors->faults[FAULT_BEHIND] ? FAULT_BEHIND : FAULT_NO_LEADER);
 }
 
 /* A client that only waits for events sends no request that could fail. So its call is failed here

@@ -36,6 +36,7 @@ struct failure {
 /* The reasons for which the server itself fails a call. */
 enum fault {
     FAULT_NO_LEADER,      /* the call requires a leader, and none is known */
+    FAULT_BEHIND,         /* the same, but the cause is this member's disk; may be NULL */
     FAULT_STOPPED,        /* the member is shutting down */
     FAULT_DEADLINE,       /* the client's deadline has passed */
     FAULT_OVERLOADED,     /* the connection exceeds its share of the input budget */
