@@ -2,6 +2,7 @@
 """Export, undo, restore, recovery, writes and the status know that a prefix has moved to another cluster."""
 import json
 import os
+import pathlib
 import re
 import shlex
 import shutil
@@ -155,6 +156,19 @@ def undo_skips(run, check):
     check("other prefixes are not mentioned", done.returncode == 0 and "Skipping" not in done.stdout, done)
 
 
+def wrong_clock(run, check):
+    error = pathlib.Path(run.folder, "clock")
+    a = shards.start(run, server=["env", *map("=".join, archives.bad_machine(run, BAD_CLOCK=str(error)).items()), *run.server])
+    put(one(a), KEY)
+    split(run, a, shards.start(run))
+    synod(run, "moment", "--as-of", "0s", at=[a])
+    error.write_text("7200")
+    revision = put(one(a), b"/app/kept/1")
+    says(check, "the advice knows of the move", synod(run, "undo", "/app/", "--as-of", "0s", at=[a]), 1, "a clock", "a longer prefix")
+    says(check, "and works", synod(run, "watch", "/app/kept/", "--prefix", "--rev", str(revision), "--count", "1", at=[a]), 0, "kept/1")
+    says(check, "only moved keys", synod(run, "undo", PREFIX, "--as-of", "0s", at=[a]), 1, f"synod undo {PREFIX} --endpoints")
+
+
 def copies(run, check):
     a, b = shards.start(run, 2), shards.start(run)
     put(one(a), KEY)
@@ -226,7 +240,7 @@ def unfinished(run, check):
     says(check, "the advice works", synod(run, "status", at=[a, b]), 0)
 
 
-PARTS = {part.__name__: part for part in (before_arrival, before_import, undo_skips, copies, status, unfinished)}
+PARTS = {part.__name__: part for part in (before_arrival, before_import, undo_skips, wrong_clock, copies, status, unfinished)}
 
 if __name__ == "__main__":
     shards.main(PARTS, shards.parser(__doc__, PARTS).parse_args())

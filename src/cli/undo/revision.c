@@ -42,8 +42,13 @@ static void print_advice(const struct undo *undo, const struct as_of *as_of)
     if (compacted)
         fprintf(stderr, "\nRevisions before %" PRId64 " are compacted, and need --from ARCHIVE.",
                 as_of->compacted);
+    fputs("\nNothing was changed. ", stderr);
+    if (undo->shards.moves_count > 0)
+        fputs("Some of these keys have moved, and a watch cannot span shards.\n"
+              "So in the next command, use a longer prefix whose keys have not moved.\n",
+              stderr);
     fprintf(stderr,
-            "\nNothing was changed. List the changes with their revisions (stop with Ctrl-C):\n"
+            "List the changes with their revisions (stop with Ctrl-C):\n"
             "  %s\nThen preview the last revision before the mistake:\n  %s\n",
             watch, preview);
     free(watch);
@@ -91,6 +96,9 @@ enum exit_code undo_find_revision(struct undo *undo)
     if (code != EXIT_CODE_OK)
         return code;
     if (as_of.earliest != as_of.latest) {
+        undo_find_moves(undo);
+        if (undo->code != EXIT_CODE_OK)
+            return undo->code;
         refuse(undo, &as_of);
         return EXIT_CODE_FAILED;
     }
