@@ -27,7 +27,7 @@ static const struct options_spec spec = {
         "fails,\n"
         "the command reports it, keeps the older files, and tries again after the next interval.\n"
         "If no endpoint has a quorum, it writes DIR/" UNCONFIRMED ".db, and deletes nothing.\n"
-        "It keeps the backups of another cluster, which it recognizes by its peer URLs or token.\n"
+        "It keeps the backups of another cluster, which it recognizes by its member IDs.\n"
         "The files have the format of synod snapshot save. Restore them with synod snapshot "
         "restore\n"
         "or with etcd's tools.\n" SESSION_EXIT_HELP,

@@ -285,7 +285,7 @@ static bool choose_acks(const struct replica *r, enum acks acks, const struct en
         text_add(why, "direct acknowledgements are incompatible with --read-mode local and "
                       "--local-read-prefix: first restart ");
         text_bytes(why, members_name(r, local_reader(r)));
-        return text_fail(why, " with another read mode and no prefix");
+        return text_fail(why, ", and any other member that uses them, without these flags");
     }
     /* An older member must be able to read the configuration that tells it to stop. */
     if (next->direct_acks && next->cluster_version < CLUSTER_VERSION_DIRECT_ACKS) {
