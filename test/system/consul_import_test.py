@@ -237,6 +237,9 @@ def changing_sources(check, importer, mock):
     importer.fails("another writer at the target", 1, "the key k000 differs",
                    mock.reset(keys={"k000": b"mine"}, before_list=interfere), "--replace")
     importer(mock.reset(), "--replace")
+    importer(mock.reset(), "--replace", "--prefix", "k")
+    importer(mock.reset(index=mock.index - 50), "--replace", "--prefix", "k")
+    check("a prefix's index may fall, as it does when Consul forgets a deletion", mock.copied_to(importer.member))
     importer(mock.reset(index=2**40), "--replace")
     check("an equal key with a lower index gets a higher one", importer.member.http.get("kv/k000").index > 2**40)
 
