@@ -83,6 +83,8 @@ static void relay_start(struct relay *relay)
     if (upstream->active->kind == SERVER_SYNOD)
         relay->out.fields[1] =
             (struct grpc_field){GRPC_SCOPE_FIELD, bytes_text(proxy->scope), false};
+    if (relay->call->stream.old_etcd_client) /* it may list the members without a login */
+        relay->out.fields[2] = (struct grpc_field){"client-api-version", bytes_text("3.4"), false};
     if (lane == NULL || proxy->route.arriving ||
         !grpc_call_start(&relay->out, lane, relay->method->path, 0,
                          method->duplex && !relay->half_closed)) {

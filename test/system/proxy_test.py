@@ -118,12 +118,8 @@ def membership(run, check, made, front):
     check.equal("with the cluster's ID", listed.header.cluster_id, direct.header.cluster_id)
     members = transports.post(front, "cluster/member/list", {})[1]["members"]
     check.equal("also in JSON", {url for member in members for url in member.get("clientURLs", [])}, {front.client_url})
-    etcdctl, synced = ["etcdctl", "--command-timeout=60s", *made.client_flags()], [front.endpoint, "--cluster"]
-    if made.profile:  # with --cluster, etcdctl 3.4 requests the member list without logging in
-        etcdctl.append("--dial-timeout=60s")  # which bounds the login
-        members = json.loads(command(run, *etcdctl, "member", "list", "-w", "json", "--endpoints", front.endpoint)[1])["members"]
-        synced = [",".join(url for member in members for url in member.get("clientURLs", []))]
-    status, text = command(run, *etcdctl, "endpoint", "status", "--endpoints", *synced)
+    status, text = command(run, "etcdctl", "--command-timeout=60s", "--dial-timeout=60s", *made.client_flags(), "endpoint", "status",
+                           "--endpoints", front.endpoint, "--cluster")
     check("a client that syncs its endpoints stays with the proxy", status == 0 and front.endpoint in text
           and not any(endpoint in text for endpoint in made.endpoints), text)
     urls = {f"{made.scheme}://127.0.0.1:{port}" for port in run.take_ports(2)}

@@ -279,7 +279,7 @@ struct grpc_field {
     bool secret; /* not indexed, so that compression does not relate it to other calls' values */
 };
 
-#define GRPC_FIELDS_MAX 2
+#define GRPC_FIELDS_MAX 3
 
 struct grpc_call {
     /* One message of the answer, borrowed until the callback returns. It may cancel the call, but
