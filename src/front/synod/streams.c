@@ -313,7 +313,8 @@ static void on_entries(struct call *call)
 /* Whether a deletion of the stream may have cost the reader entries. `now` has the same name. */
 static bool lost_by_deletion(const struct reading *reading, const struct stream_info *now)
 {
-    if (reading->deletions.unread)
+    /* A wait ends only for an entry. If no stream is left, that entry was deleted too. */
+    if (reading->deletions.unread || (reading->deletions.number != 0 && now->number == 0))
         return true;
     if (reading->stream == 0 || reading->stream == now->number)
         return false;
