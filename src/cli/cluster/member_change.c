@@ -205,7 +205,8 @@ static enum exit_code promote(struct change *change)
     request.synod_era = change->era;
     enum exit_code code = carry_out(change, &rpc_member_promote, &request.base, "promoted");
     if (strstr(change->session->rpc.status.message, "not supported for learner") != NULL)
-        fputs("A learner cannot promote itself. Pass a voting member in --endpoints.\n", stderr);
+        fputs("A learner cannot promote itself. Pass only voting members in --endpoints.\n",
+              stderr);
     return code;
 }
 
