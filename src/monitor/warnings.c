@@ -718,8 +718,9 @@ static void find_imports(const struct view *view, struct cluster_health *health)
         const char *first;
     } kinds[COUNT_OF(view->imports)] = {
         [IMPORT_ETCD_UNFINISHED] =
-            {"etcd", "keys may be missing or outdated, and the imported leases do not expire",
-             "`synod import` again", "revoke the imported leases (`synod lease list`), and "},
+            {"etcd", "keys may be missing or outdated, and the imported leases may never expire",
+             "`synod import` again (it cannot resume after any other write or deletion)",
+             "revoke the imported leases (`synod lease list`), and "},
         [IMPORT_ZOOKEEPER_UNFINISHED] = {"ZooKeeper", "znodes may be missing or outdated",
                                          "`synod import zookeeper` again for the same path", ""},
         [IMPORT_CONSUL_UNFINISHED] = {"Consul", "keys may be missing or outdated",
@@ -743,8 +744,7 @@ static void find_imports(const struct view *view, struct cluster_health *health)
             health_warn(health, "import unfinished", 0,
                         "an import from %s is unfinished: %s\n"
                         "If it is running, let it finish. If it was interrupted, run %s. To keep "
-                        "the data as it is instead, %srun `synod lease revoke %" PRIx64
-                        "` as root.",
+                        "the data as it is, %srun `synod lease revoke %" PRIx64 "` as root.",
                         kinds[i].source, kinds[i].effect, kinds[i].command, kinds[i].first,
                         (uint64_t)view->imports[i]);
     }

@@ -116,6 +116,28 @@ def refuses(run, check, source, made):
     refused("one value that differs is found", Import(run, source, made, "--once").end(), 1, "the clusters differ")
 
 
+def last_step(run, check):
+    source = run.cluster(1, name="leased", server=[shutil.which("etcd")]).start().members[0]
+    made = run.cluster(1, name="interrupted").start()
+    one = made.members[0]
+    for number in range(1, 3001):
+        grant(source, number, 1000)
+    put(source, [b"k"], lease=1)
+    one.api.Alarm(api.AlarmRequest(action=1, memberID=one.status(30).header.member_id, alarm=1), timeout=60)
+    check.equal("--check reports a NOSPACE alarm", Import(run, source, made, "--check").end()[0], 1)
+    one.api.Alarm(api.AlarmRequest(action=2, memberID=one.status(30).header.member_id, alarm=1), timeout=60)
+    running = Import(run, source, made, "--timeout=3s").following()
+    running.process.send_signal(signal.SIGINT)
+    cluster.wait_until("the first timer runs", lambda: one.api.LeaseTimeToLive(api.LeaseTimeToLiveRequest(ID=1), timeout=60).grantedTTL == 1000,
+                       pause=0.001)
+    one.kill()
+    said = cluster.in_time(running.process.stderr.readline)
+    check("it waits for the cluster once the timers start", "waiting for the cluster" in said or running.process.wait(60) == 0, said)
+    made.start()
+    check.equal("and then finishes", (running.end()[0], set(leases(one).values())), (0, {1000}))
+    made.stop()
+
+
 def far_behind(run, check):
     """etcd sends a thousand revisions in one message, whatever their size."""
     source = run.cluster(1, name="ahead", server=[shutil.which("etcd")]).start().members[0]
@@ -182,6 +204,7 @@ def test(run):
     made = run.cluster(extra=["--max-request-bytes=450000"]).start()
     moves(run, check, source, made)
     refuses(run, check, source, made)
+    last_step(run, check)
     far_behind(run, check)
     base_revision(run, check)
     permissions(run, check)

@@ -130,6 +130,24 @@ def live(run, check, source, theirs):
     return target, ours
 
 
+def leader_without_quorum(run, check):
+    source = zookeeper_real.Ensemble(run, ["syncLimit=30"]).start()
+    leader, target = source.leader(), Synod(run, "after-leader").start()
+    followers = [server for server in source.servers if server is not leader]
+    importer = run.spawn([*target.importer, leader.address, "--timeout=5s", "--json"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    cluster.wait_until("it follows", lambda: json.loads(cluster.in_time(importer.stdout.readline))["state"] == "following")
+    for server in followers:
+        server.process.send_signal(signal.SIGSTOP)
+    importer.send_signal(signal.SIGINT)
+    said = cluster.in_time(lambda: next((line for line in importer.stderr if "reconnecting" in line), ""))
+    check("the switch does not trust a leader without a quorum", said and importer.poll() is None, said)
+    for server in followers:
+        server.process.send_signal(signal.SIGCONT)
+    check.equal("and finishes when the quorum is back", importer.wait(120), 0)
+    source.kill()
+    target.kill()
+
+
 def checks(run, check):
     """A second pair, whose ZooKeeper clients may write more than one request of an import can hold."""
     source, target = (Synod(run, name).start("--zookeeper-max-packet-bytes", "3000000") for name in ("wide", "narrow"))
@@ -236,6 +254,7 @@ def test(run):
     backup(run, check, *live(run, check, source, theirs))
     if real:
         files(run, check, source, theirs)
+        leader_without_quorum(run, check)
     check.finish()
 
 

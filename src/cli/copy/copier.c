@@ -75,8 +75,9 @@ const void *copier_ask(struct copier *c, struct session *side, const struct rpc_
 {
     if (copier_good(c))
         copier_note(c, side, method,
-                    waits_for(c, side) ? source_try(side, method, request)
-                                       : session_try(side, method, request));
+                    waits_for(c, side)           ? source_try(side, method, request)
+                    : side == c->import->session ? import_try(c->import, method, request)
+                                                 : session_try(side, method, request));
     if (side == c->source)
         copier_identify(c);
     return c->import->code == EXIT_CODE_OK ? session_response(side) : NULL;

@@ -4,6 +4,8 @@
 #include <signal.h>
 #include <stdarg.h>
 
+#define RETRY_MS 200U
+
 void import_fail(struct import *import, enum exit_code code, const char *format, ...)
 {
     va_list arguments;
@@ -37,6 +39,22 @@ void import_confirm(struct import *import, const char *otherwise)
     if (fgets(answer, sizeof answer, stdin) == NULL || strcmp(answer, "yes\n") != 0)
         import_fail(import, EXIT_CODE_FAILED, "not confirmed; %s", otherwise);
     (void)sigaction(SIGINT, &handler, NULL);
+}
+
+enum exit_code import_try(struct import *import, const struct rpc_method *method,
+                          const ProtobufCMessage *request)
+{
+    for (bool first = true;; first = false) {
+        enum exit_code code = session_try(import->session, method, request);
+        if (!import->expiring || (code != EXIT_CODE_UNREACHABLE && code != EXIT_CODE_IN_DOUBT))
+            return code;
+        if (first)
+            print_safely(stderr,
+                         "synod import: %s; waiting for the cluster. Keep this run going: the "
+                         "lease timers are starting, and no run can resume after an expiry\n",
+                         import->session->rpc.status.message);
+        uv_sleep(RETRY_MS);
+    }
 }
 
 bool import_too_large(const struct import *import)

@@ -50,6 +50,7 @@ struct import {
     bool unrecorded; /* the target cannot keep a record */
     int64_t record;  /* the ID of its lease; 0: it has none */
     bool superseded; /* that lease is gone */
+    bool expiring;   /* imported leases may expire, after which no other run can resume */
     struct bytes path;
     struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
     uint64_t zxid;    /* the source's, as far as it is known */
@@ -77,6 +78,10 @@ void import_fail(struct import *import, enum exit_code code, const char *format,
 void import_note(struct import *import, const struct session *side, enum exit_code code);
 /* Asks at the terminal, and fails the import without a yes. `otherwise` says what that means. */
 void import_confirm(struct import *import, const char *otherwise);
+/* session_try at the target, for a call that is safe to repeat. While `expiring`, it waits for the
+ * cluster without limit. */
+enum exit_code import_try(struct import *import, const struct rpc_method *method,
+                          const ProtobufCMessage *request);
 /* Did the last call fail because of the member's --max-request-bytes? */
 bool import_too_large(const struct import *import);
 /* Like session_explain for the last call to the target, but true after earlier writes too. */

@@ -70,7 +70,7 @@ static enum exit_code repeat(struct import *import, const struct rpc_method *met
 {
     enum exit_code code = EXIT_CODE_IN_DOUBT;
     for (int tries = 0; code == EXIT_CODE_IN_DOUBT && tries < TRIES; tries++)
-        code = session_try(import->session, method, request);
+        code = import_try(import, method, request);
     return code;
 }
 

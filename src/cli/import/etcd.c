@@ -95,6 +95,7 @@ static void grant_leases(struct copier *c, struct session *side, bool held)
         if (request.n_leases < COPY_LEASES_MAX && i + 1 < count)
             continue;
         record_before_write(c->import);
+        c->import->expiring = !held;
         copier_ask(c, c->import->session, &rpc_copy, &request.base);
         import_progress(c->import);
         request.n_leases = 0;

@@ -195,7 +195,8 @@ static void fail_unreachable(struct live *l)
         l->import, EXIT_CODE_UNREACHABLE, "%s: %s: %s", l->server->text, l->dial.why,
         l->import->recorded
             ? "the import is unfinished. When ZooKeeper is back, run it again"
-            : "SOURCE must be a directory, or the client port of a ZooKeeper that has a quorum");
+            : "SOURCE must be a directory, or the client port of a ZooKeeper that has a quorum. "
+              "For TLS and logins, check --source-cacert, --source-cert and --digest");
 }
 
 static void try_next_server(struct live *l, uint32_t pause_ms)
@@ -208,10 +209,19 @@ static void try_next_server(struct live *l, uint32_t pause_ms)
     source_connect(l, HANDSHAKE_MS);
 }
 
+/* A leader answers a sync by itself, even if it has been replaced. An empty multi needs the quorum,
+ * but is written to the source's log, so it is not sent in every round while following. */
 static void source_sync(struct live *l)
 {
     struct reader answer;
-    source_ask(l, JUTE_SYNC, bytes_text("/"), false);
+    if (l->following && !switching) {
+        source_ask(l, JUTE_SYNC, bytes_text("/"), false);
+    } else {
+        begin_request(l, JUTE_MULTI, 2 * sizeof(int32_t) + 1);
+        jute_int(&l->output, -1); /* the header that ends the list: type, done, error */
+        buffer_u8(&l->output, true);
+        jute_int(&l->output, -1);
+    }
     (void)source_answer(l, &answer);
 }
 
