@@ -77,10 +77,20 @@ def settings(run, check, split):
     for number in range(8):
         shards.put(source.members[0].api, b"/large/%d" % number, run.random.randbytes(400_000))
     check.equal("a quota that is too small", Split(run, source, small, "/large/").findings(), (1, {"quota": "problem"}))
+    uneven = shards.start(run, 3)
+    uneven.members[2].stop()
+    uneven.members[2].start("--quota-backend-bytes=2000000")
+    cluster.wait_until("the small quota is known", lambda: '"quota_bytes":2000000' in "".join(
+        subprocess.run([run.binary, "status", "--json", "--endpoints", uneven.members[0].client_url, *uneven.client_flags(production.ROOT)],
+                       env=run.environment(), capture_output=True, text=True, timeout=60, check=False).stdout.split()))
+    check.equal("on one member that --to omits", Split(run, source, uneven, "/large/").findings()[1].get("quota"), "problem")
+    uneven.stop()
+    check.equal("a history that may not fit", Split(run, source, small).findings()[1].get("quota"), "warning")
     source.as_root("limit", "remove", "--prefix", "/orders/big/")
     if source.profile:
         small.as_root("user", "passwd", "root:another")
-        check.equal("another password", Split(run, source, small).findings("--to-user=root:another"), (1, {"password": "problem"}))
+        check.equal("another password", Split(run, source, small).findings("--to-user=root:another"),
+                    (1, {"password": "problem", "quota": "warning"}))
     small.stop()
     check.equal("a fatal error is JSON too", Split(run, source, small).findings("--timeout=2s"), (4, {"error": "problem"}))
 

@@ -43,6 +43,8 @@ void check_fits(struct import *import, uint64_t data_bytes, uint64_t largest_req
                 struct bytes name_of_largest);
 /* The unused part of the quota, in bytes. */
 uint64_t check_free_space(struct import *import);
+/* What a finding calls the target. A split's --endpoints name its source. */
+const char *check_target_name(const struct import *import);
 /* Would a login as root help? A cluster that is not set up yet names another remedy. */
 bool check_needs_root(const struct grpc_status *status);
 /* Fails the import, with advice, unless the user has the root role at the target. */

@@ -37,17 +37,45 @@ static const void *ask(struct import *import, const struct rpc_method *method)
     return session_response(import->session);
 }
 
-static uint64_t free_space(const Etcdserverpb__StatusResponse *status)
+struct space {
+    uint64_t quota; /* 0: none, or unknown */
+    uint64_t used;
+    bool alarm; /* NOSPACE */
+};
+
+/* The smallest quota counts, because any member can raise the alarm for the whole cluster. */
+static struct space target_space(struct import *import)
 {
+    const Etcdserverpb__StatusResponse *status = ask(import, &rpc_status);
     if (status == NULL || status->dbsizequota <= 0)
-        return UINT64_MAX;
-    return status->dbsize < status->dbsizequota ? (uint64_t)(status->dbsizequota - status->dbsize)
-                                                : 0;
+        return (struct space){0};
+    struct space space = {(uint64_t)status->dbsizequota, (uint64_t)status->dbsize, false};
+    for (size_t i = 0; i < status->n_errors; i++)
+        space.alarm |= strstr(status->errors[i], "alarm:NOSPACE") != NULL;
+    json_t *document = status_parse(ask(import, &rpc_health));
+    const json_t *member;
+    for (size_t i = 0; (member = status_member_at(document, i)) != NULL; i++) {
+        json_int_t quota = field_number(json_object_get(member, "report"), "quota_bytes");
+        if (quota > 0)
+            space.quota = min_u64(space.quota, (uint64_t)quota);
+    }
+    json_decref(document);
+    return space;
+}
+
+static uint64_t free_space(struct space space)
+{
+    return space.quota == 0 ? UINT64_MAX : space.quota - min_u64(space.used, space.quota);
 }
 
 uint64_t check_free_space(struct import *import)
 {
-    return free_space(ask(import, &rpc_status));
+    return free_space(target_space(import));
+}
+
+const char *check_target_name(const struct import *import)
+{
+    return import->check.split ? "the target" : "this cluster";
 }
 
 static enum finding_level misfit(const struct import *import)
@@ -57,11 +85,16 @@ static enum finding_level misfit(const struct import *import)
 
 static void check_quota(struct import *import, uint64_t bytes)
 {
-    const Etcdserverpb__StatusResponse *status = ask(import, &rpc_status);
-    if (status == NULL || status->dbsizequota <= 0 || bytes == 0)
+    struct space space = target_space(import);
+    if (space.quota == 0 || bytes == 0)
         return;
-    uint64_t quota = (uint64_t)status->dbsizequota;
-    uint64_t total = (uint64_t)status->dbsize + bytes;
+    if (space.alarm)
+        check_finding(import, misfit(import), "quota",
+                      "%s refuses writes because of a NOSPACE alarm: once its quota has space, run "
+                      "`synod alarm disarm` there",
+                      check_target_name(import));
+    uint64_t quota = space.quota;
+    uint64_t total = space.used + bytes;
     bool tree = !import->etcd && !import->consul;
     uint64_t usable = tree ? quota / 4 * 3 : quota;
     if (total <= usable / 10 * 9)
@@ -69,10 +102,11 @@ static void check_quota(struct import *import, uint64_t bytes)
     check_finding(
         import, (import->replaces ? bytes : total) > usable ? misfit(import) : FINDING_WARNING,
         "quota",
-        "the data needs about %s, and %s of this cluster's quota of %s is free%s: start "
+        "the data needs about %s, and %s of %s's quota of %s is free%s: start "
         "all members with --quota-backend-bytes %" PRIu64,
-        format_size(bytes).text, format_size(free_space(status)).text, format_size(quota).text,
-        tree ? ", but znodes may fill only 75%" : "", (2 * total / QUOTA_STEP + 1) * QUOTA_STEP);
+        format_size(bytes).text, format_size(free_space(space)).text, check_target_name(import),
+        format_size(quota).text, tree ? ", but znodes may fill only 75%" : "",
+        (2 * total / QUOTA_STEP + 1) * QUOTA_STEP);
 }
 
 static void check_largest(struct import *import, uint64_t bytes, struct bytes name)
@@ -87,9 +121,10 @@ static void check_largest(struct import *import, uint64_t bytes, struct bytes na
                       largest.text, bytes);
     else if (limits != NULL && bytes > limits->request_bytes)
         check_finding(import, misfit(import), "request_size",
-                      "%s needs a request of %" PRIu64 " bytes, and this cluster accepts %" PRIu64
+                      "%s needs a request of %" PRIu64 " bytes, and %s accepts %" PRIu64
                       ": start all members with --max-request-bytes %" PRIu64,
-                      largest.text, bytes, limits->request_bytes, advised);
+                      largest.text, bytes, check_target_name(import), limits->request_bytes,
+                      advised);
     else if (limits == NULL && (import->check.only || bytes > REQUEST_BYTES_DEFAULT))
         check_finding(import, FINDING_WARNING, "request_size",
                       "the request size was not checked, because this member does not report its "

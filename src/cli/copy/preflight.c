@@ -73,9 +73,11 @@ static void check_history(struct copier *c, uint64_t space)
         copier_ask(c, c->source, &rpc_status, &request.base);
     if (status != NULL && status->dbsizeinuse > 0 && (uint64_t)status->dbsizeinuse > space)
         check_finding(c->import, FINDING_WARNING, "quota",
-                      "with its history the source uses %s, and %s of this cluster's quota is "
-                      "free: compact the source, or raise --quota-backend-bytes on all members",
-                      format_size((uint64_t)status->dbsizeinuse).text, format_size(space).text);
+                      "with its history the source uses %s, and %s of %s's quota is free%s: "
+                      "compact the source, or raise --quota-backend-bytes on all members",
+                      format_size((uint64_t)status->dbsizeinuse).text, format_size(space).text,
+                      check_target_name(c->import),
+                      c->import->check.split ? ", so the prefix's history may not fit" : "");
 }
 
 void preflight_sizes(struct copier *c, int64_t revision)
@@ -89,10 +91,11 @@ void preflight_sizes(struct copier *c, int64_t revision)
         measure(c, revision, true, &sizes);
     if (plain > space && sizes.stored <= space)
         check_finding(c->import, FINDING_WARNING, "quota",
-                      "the data needs %s before compression, and %s of this cluster's quota is "
+                      "the data needs %s before compression, and %s of %s's quota is "
                       "free, so it may not fit: raise --quota-backend-bytes on all members",
-                      format_size(plain).text, format_size(space).text);
-    else if (plain <= space && c->moving && revision <= 1 && !c->import->check.split)
+                      format_size(plain).text, format_size(space).text,
+                      check_target_name(c->import));
+    else if (plain <= space && c->moving && revision <= 1)
         check_history(c, space);
     check_fits(c->import, sizes.stored, sizes.request, buffer_bytes(&sizes.key));
     buffer_release(&sizes.key);
