@@ -66,6 +66,7 @@ struct view {
     const char *directory; /* the observer's data directory, as an absolute path; NULL: unknown */
     /* The lease of an unfinished import from etcd, ZooKeeper and Consul; 0: there is none. */
     int64_t imports[3];
+    bool receives;      /* a split or live import into this cluster is unfinished */
     bool receives_etcd; /* `synod import --live` has begun, and has not switched */
     bool awaits_import; /* the observer refuses ZooKeeper's clients until an import has finished */
     uint64_t wall_ms;

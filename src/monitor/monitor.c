@@ -362,7 +362,8 @@ void monitor_refresh(struct monitor *m, const struct monitor_query *query)
     for (size_t i = 0; i < COUNT_OF(view->imports); i++)
         view->imports[i] = store_import_lease(machine_store(machine), (enum import_record)i);
     struct shard own;
-    view->receives_etcd = fence_receiving(machine) && shard_own(machine, &own) && own.from_etcd;
+    view->receives = fence_receiving(machine);
+    view->receives_etcd = view->receives && shard_own(machine, &own) && own.from_etcd;
     view->awaits_import =
         m->config.awaits_import != NULL && m->config.awaits_import(m->config.owner);
     view->corrupt = 0;

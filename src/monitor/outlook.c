@@ -69,18 +69,21 @@ static bool compaction_suffices(const struct view *view)
 #define LIVE_DATA                                                                                  \
     "Live data fills the store, so a compaction alone is not enough. See what it is with "         \
     "`synod top --space`. Delete data, and compact if you deleted etcd keys; or raise "
+#define RECEIVING "While the cluster receives keys, they cannot be deleted or compacted. Raise "
+#define RAISE_SETTING "quota-backend-bytes under `settings` in DIR/cluster.yaml, and run " APPLY "."
+#define RAISE_FLAG "--quota-backend-bytes on every member."
 
 static const char *quota_remedy(const struct view *view)
 {
+    if (view->receives)
+        return view->described ? RECEIVING RAISE_SETTING : RECEIVING RAISE_FLAG;
     if (compaction_suffices(view))
         return "See what fills the store with `synod top --space`. If you need the history, first "
                "run "
                "`synod snapshot save FILE`. Discard old revisions with `synod compact now`; "
                "watches "
                "that still need them are cancelled.";
-    return view->described ? LIVE_DATA
-               "quota-backend-bytes under `settings` in DIR/cluster.yaml, and run " APPLY "."
-                           : LIVE_DATA "--quota-backend-bytes on every member.";
+    return view->described ? LIVE_DATA RAISE_SETTING : LIVE_DATA RAISE_FLAG;
 }
 
 static void warn_of_low_quota(const struct view *view, uint64_t percent,

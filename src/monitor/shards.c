@@ -89,6 +89,7 @@ json_t *shards_document(struct machine *machine)
     json_t *warnings = json_array();
     if (shard_own(machine, &shard)) {
         own = record_of(&shard, hidden);
+        json_object_set_new(own, "from_etcd", json_boolean(shard.from_etcd));
         if (shard.phase == SHARD_RECEIVING)
             add_receiving(warnings, &shard);
     }

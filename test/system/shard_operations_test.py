@@ -213,6 +213,10 @@ def status(run, check):
         member.kill()
         cluster.wait_until(f"the status is {health}", lambda wanted=code: synod(run, "status", at=[c]).returncode == wanted)
         says(check, f"another cluster is {health}", synod(run, "status", at=[a, c]), code, f"{health}: see cluster {ids[2]}")
+    a.members[0].stop()
+    says(check, "a source that is down", synod(run, "status", at=[a, b]), 1, "may be the source", ids[0])
+    says(check, "which matters only if it is listed", synod(run, "status", at=[b]), 0)
+    a.start()
     b.members[0].stop()
     says(check, "a target that is down", synod(run, "status", at=[a, b]), 1, "does not answer", PREFIX)
     for token in b.token, "another ID":
@@ -238,6 +242,18 @@ def unfinished(run, check):
     says(check, "a target that still receives", synod(run, "status", at=[a, b]), 1, "has no owner", "still receiving", "synod shard split")
     split(run, a, b)
     says(check, "the advice works", synod(run, "status", at=[a, b]), 0)
+
+    small = shards.start(run, plain=True, extra=["--quota-backend-bytes=2000000"])
+    for number in range(8):
+        put(one(a), b"/large/%d" % number, run.random.randbytes(400_000))
+    words = ["shard", "split", "/large/", "--to", small.members[0].client_url]
+    says(check, "a target that is too small", synod(run, *words, at=[a]), 1, "quota")
+    done = cluster.wait_until("the quota is reported", lambda: (found := synod(run, "status", at=[small])).returncode == 1 and found)
+    says(check, "can only get a larger quota", done, 1, "cannot be deleted or compacted", "--quota-backend-bytes")
+    small.members[0].stop()
+    small.members[0].start("--quota-backend-bytes=20000000")
+    cluster.wait_until("the alarm is cleared", lambda: synod(run, "alarm", "disarm", at=[small]).returncode == 0)
+    says(check, "which works", synod(run, *words, at=[a]), 0)
 
 
 PARTS = {part.__name__: part for part in (before_arrival, before_import, undo_skips, wrong_clock, copies, status, unfinished)}

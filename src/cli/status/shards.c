@@ -187,12 +187,44 @@ static json_t *check_owners(const struct survey *first, struct session *session)
     return warnings;
 }
 
+/* A target does not know its source's addresses. So if all members are fine, an endpoint that does
+ * not answer may be all that is listed of the source. */
+static void check_sources(const struct survey *first, const struct session *session,
+                          json_t *warnings)
+{
+    const char *silent = NULL;
+    const char *source = NULL;
+    for (size_t i = 0; i < session->endpoints_count; i++) {
+        if (cluster_at(first, &session->endpoints[i]) == NULL)
+            silent = session->endpoints[i].text;
+    }
+    for (const struct survey *at = first; at != NULL; at = at->next) {
+        const json_t *own = shards_field(at, "own");
+        if (strcmp(survey_health(at, "health"), "healthy") != 0)
+            return;
+        if (json_is_object(own) && !json_is_true(json_object_get(own, "from_etcd")) &&
+            survey_of(first, field_text(own, "cluster_id")) == NULL)
+            source = field_text(own, "cluster_id");
+    }
+    if (silent != NULL && source != NULL)
+        json_array_append_new(
+            warnings,
+            json_pack("{ss s[] so ss}", "kind", "source down", "members", "text",
+                      json_sprintf("%s does not answer, and may be the source of the split, "
+                                   "cluster %s",
+                                   silent, source),
+                      "advice",
+                      "Start that cluster's members. If the address is no longer in use, remove "
+                      "it from --endpoints."));
+}
+
 /* --- The health of all shards ----------------------------------------------------------------- */
 
 static const char *owners_headline(const json_t *warnings)
 {
     const char *kind = field_text(json_array_get(warnings, 0), "kind");
-    return strcmp(kind, "two owners") == 0 ? "Degraded: a prefix has two owners"
+    return strcmp(kind, "two owners") == 0    ? "Degraded: a prefix has two owners"
+           : strcmp(kind, "source down") == 0 ? "Degraded: an endpoint does not answer"
            : strcmp(kind, "no owner") == 0
                ? "Degraded: a prefix has no owner"
                : "Degraded: the target of a moved prefix does not answer";
@@ -243,6 +275,7 @@ void shards_survey(struct survey *survey, struct session *session)
         survey_cluster(survey, last, session, cluster);
     }
     json_t *warnings = check_owners(survey, session);
+    check_sources(survey, session, warnings);
     if (survey->next != NULL || json_array_size(warnings) > 0)
         survey->overall = overall_of(survey, warnings);
     json_decref(warnings);
@@ -307,7 +340,7 @@ void shards_print(const json_t *shards, size_t columns, FILE *out)
         table_hide(&table, "CLUSTER");
     table_print(&table, out);
     table_release(&table);
-    fputs(hidden ? "Authentication is enabled: add --user to see prefixes and endpoints.\n\n"
+    fputs(hidden ? "With authentication, prefixes and endpoints need --user and a quorum.\n\n"
                  : "\n",
           out);
 }
