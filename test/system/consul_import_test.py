@@ -151,10 +151,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, *_):
         pass
 
-    def respond(self, status, body):
+    def respond(self, status, body, index=0):
         mock = self.server
         body = body if isinstance(body, bytes) else json.dumps(body).encode()
-        head = f"HTTP/1.1 {status} X\r\nx-consul-index: {mock.index}\r\n{mock.fields}".encode()
+        head = f"HTTP/1.1 {status} X\r\nx-consul-index: {index or mock.index}\r\n{mock.fields}".encode()
         if mock.framing == "chunked":
             pieces = [body[i:i + 7000] for i in range(0, len(body), 7000)] + [b""]
             whole = head + b"Transfer-Encoding: chunked\r\n\r\n" + b"".join(b"%x\r\n%s\r\n" % (len(p), p) for p in pieces)
@@ -169,6 +169,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.respond(401, b"ACL support disabled")
         elif not self.path.startswith("/v1/kv/"):
             self.respond(200, [])
+        elif "?keys" not in self.path:
+            self.respond(404, b"", self.server.last_index)
         else:
             self.server.before_list()
             self.respond(200, sorted(self.server.keys))
@@ -204,7 +206,7 @@ class Mock(http.server.ThreadingHTTPServer):
 
     def reset(self, **changes):
         self.keys, self.index, self.hidden = {f"k{i:03}": b"v" for i in range(100)}, next(self.indexes), ()
-        self.framing, self.fields, self.batch_max = "chunked", "", 64
+        self.framing, self.fields, self.batch_max, self.last_index = "chunked", "", 64, 0
         self.before_list = self.before_read = lambda: None
         self.tamper = lambda _, response: response
         vars(self).update(changes)
@@ -238,7 +240,10 @@ def changing_sources(check, importer, mock):
                    mock.reset(keys={"k000": b"mine"}, before_list=interfere), "--replace")
     importer(mock.reset(), "--replace")
     importer(mock.reset(), "--replace", "--prefix", "k")
-    importer(mock.reset(index=mock.index - 50), "--replace", "--prefix", "k")
+    copied = mock.index
+    importer.fails("a prefix of a restored source", 1, "was already copied", mock.reset(index=copied - 50, keys={"k000": b"v"}),
+                   "--replace", "--prefix", "k")
+    importer(mock.reset(index=copied - 50, last_index=copied), "--replace", "--prefix", "k")
     check("a prefix's index may fall, as it does when Consul forgets a deletion", mock.copied_to(importer.member))
     importer(mock.reset(index=2**40), "--replace")
     check("an equal key with a lower index gets a higher one", importer.member.http.get("kv/k000").index > 2**40)

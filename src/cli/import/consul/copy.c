@@ -503,8 +503,9 @@ static void check_source(struct copy *c)
     evidence->changed =
         evidence->newer > 0 || (c->lacks_keys && !import->earlier.unmarked && c->index > 0 &&
                                 c->index - 1 - earlier_index(c) > import->earlier.mark);
-    /* A prefix's index also falls when Consul forgets a deletion. */
-    if (evidence->filled && c->source.prefix.size == 0 && import->zxid < earlier_index(c))
+    /* A prefix's index also falls when Consul forgets a deletion, but the store's does not. */
+    if (evidence->filled && import->zxid < earlier_index(c) &&
+        source_last_index(&c->source) < earlier_index(c))
         evidence_contradict(evidence, "is at index %" PRIu64 ", but %" PRIu64 " was already copied",
                             import->zxid, earlier_index(c));
     if (import->earlier.resumes && !options_bool(import->options, "replace") &&

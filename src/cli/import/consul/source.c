@@ -214,9 +214,29 @@ static void take_name(struct source *source, struct bytes key, struct keyspace *
         keyspace_put(names, key, BYTES_EMPTY);
 }
 
-uint64_t source_list(struct source *source, struct keyspace *ret_names)
+static bool take_index(const struct http_reply *reply, uint64_t *ret_index)
 {
     struct bytes field;
+    (void)http_reply_field(reply, "x-consul-index", &field);
+    struct reader digits = reader_of(field);
+    *ret_index = read_digits(&digits, 10, UINT64_MAX);
+    return reader_done(&digits);
+}
+
+/* Consul gives that index for a key that does not exist. */
+uint64_t source_last_index(struct source *source)
+{
+    uint64_t index;
+    if (!going(source))
+        return 0;
+    const struct http_reply *reply =
+        get(source, "/v1/kv/", source->prefix, "synod-import-probe?consistent");
+    return status_of(reply) == 404 && take_index(reply, &index) ? index : 0;
+}
+
+uint64_t source_list(struct source *source, struct keyspace *ret_names)
+{
+    uint64_t index;
     if (!going(source))
         return 0;
     const struct http_reply *reply = get(source, "/v1/kv/", source->prefix, "?keys&consistent");
@@ -224,11 +244,8 @@ uint64_t source_list(struct source *source, struct keyspace *ret_names)
         fail_request(source, reply);
         return 0;
     }
-    (void)http_reply_field(reply, "x-consul-index", &field);
-    struct reader digits = reader_of(field);
-    uint64_t index = read_digits(&digits, 10, UINT64_MAX);
     json_t *list = reply->status == 200 ? parse(reply) : json_array();
-    if (!reader_done(&digits))
+    if (!take_index(reply, &index))
         fail_foreign(source, "there is no X-Consul-Index");
     else if (!json_is_array(list))
         fail_foreign(source, "its list of keys is malformed or truncated");

@@ -39,6 +39,8 @@ void source_release(struct source *source);
 
 /* Puts the names of all keys under the prefix into an empty set. Returns their X-Consul-Index. */
 uint64_t source_list(struct source *source, struct keyspace *ret_names);
+/* The index of the last change to any key, also outside the prefix; 0 if it is unknown. */
+uint64_t source_last_index(struct source *source);
 /* Reads some keys from the front of `keys`, and returns how many; 0 after a failure. Their entries
  * are in the arena. A key that is gone or hidden has an entry with a `modify_index` of 0. The
  * `session` of a locked key is not empty, but it is no UUID. */
