@@ -9,6 +9,7 @@ import threading
 
 import cluster
 import etcd_api as api
+import shards
 from backup_test import etcdctl, restore
 
 ALL = {"key": b"\0", "range_end": b"\0"}
@@ -118,24 +119,32 @@ def refuses(run, check, source, made):
 
 def last_step(run, check):
     source = run.cluster(1, name="leased", server=[shutil.which("etcd")]).start().members[0]
-    made = run.cluster(1, name="interrupted").start()
-    one = made.members[0]
-    for number in range(1, 3001):
-        grant(source, number, 1000)
+    grant(source, 1, 1000)
     put(source, [b"k"], lease=1)
-    one.api.Alarm(api.AlarmRequest(action=1, memberID=one.status(30).header.member_id, alarm=1), timeout=60)
-    check.equal("--check reports a NOSPACE alarm", Import(run, source, made, "--check").end()[0], 1)
-    one.api.Alarm(api.AlarmRequest(action=2, memberID=one.status(30).header.member_id, alarm=1), timeout=60)
-    running = Import(run, source, made, "--timeout=3s").following()
-    running.process.send_signal(signal.SIGINT)
-    cluster.wait_until("the first timer runs", lambda: one.api.LeaseTimeToLive(api.LeaseTimeToLiveRequest(ID=1), timeout=60).grantedTTL == 1000,
-                       pause=0.001)
-    one.kill()
-    said = cluster.in_time(running.process.stderr.readline)
-    check("it waits for the cluster once the timers start", "waiting for the cluster" in said or running.process.wait(60) == 0, said)
-    made.start()
-    check.equal("and then finishes", (running.end()[0], set(leases(one).values())), (0, {1000}))
-    made.stop()
+    for emptied in False, True:
+        made = run.cluster(1, name=f"interrupted-{emptied}").start()
+        one = made.members[0]
+        one.api.Alarm(api.AlarmRequest(action=1, memberID=one.status(30).header.member_id, alarm=1), timeout=60)
+        report = Import(run, source, made, "--check").process
+        check("--check reports a NOSPACE alarm", "NOSPACE" in report.communicate()[0] and report.returncode == 1)
+        one.api.Alarm(api.AlarmRequest(action=2, memberID=one.status(30).header.member_id, alarm=1), timeout=60)
+        real_ttl = api.LeaseGrantRequest(ID=1, TTL=1000).SerializeToString()
+        relay = shards.Relay(run, made, "before", "Copy", lambda request, _, ttl=real_ttl: ttl in request)
+        running = Import(run, source, relay, "--once", "--timeout=3s")
+        relay.wait(running)
+        one.kill()
+        said = cluster.in_time(running.process.stderr.readline)
+        check("it waits for the cluster once the timers start", "waiting for the cluster" in said, said)
+        if emptied:
+            shutil.rmtree(one.data)
+        made.start()
+        relay.release()
+        code, complaint = running.end()
+        if emptied:
+            check("and is not done if the cluster returns empty", code == 1 and "emptied" in complaint, complaint)
+        else:
+            check.equal("and then finishes", (code, leases(one)), (0, {1: 1000}))
+        made.stop()
 
 
 def far_behind(run, check):

@@ -124,6 +124,7 @@ static void switch_over(struct copier *c)
                     "the source is still receiving writes: stop its clients, and run the import "
                     "again to resume");
     grant_leases(c, import->session, false);
+    record_before_write(import); /* the cluster may have been emptied while this run waited */
 }
 
 /* Returns whether the copy may begin. */
