@@ -214,11 +214,13 @@ def status(run, check):
         cluster.wait_until(f"the status is {health}", lambda wanted=code: synod(run, "status", at=[c]).returncode == wanted)
         says(check, f"another cluster is {health}", synod(run, "status", at=[a, c]), code, f"{health}: see cluster {ids[2]}")
     a.members[0].stop()
-    says(check, "a source that is down", synod(run, "status", at=[a, b]), 1, "may be the source", ids[0])
+    says(check, "a source that is down", synod(run, "status", at=[a, b]), 1, "another shard", ids[0])
     says(check, "which matters only if it is listed", synod(run, "status", at=[b]), 0)
     a.start()
     b.members[0].stop()
     says(check, "a target that is down", synod(run, "status", at=[a, b]), 1, "does not answer", PREFIX)
+    anonymous = ["--endpoints", f"{a.members[0].client_url},{b.members[0].client_url}", *a.client_flags()[:1]]
+    says(check, "also without a login", synod(run, "status", *anonymous), 1, "does not answer")
     for token in b.token, "another ID":
         b.token = token
         restore(run, b, empty)

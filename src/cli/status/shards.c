@@ -187,32 +187,42 @@ static json_t *check_owners(const struct survey *first, struct session *session)
     return warnings;
 }
 
-/* A target does not know its source's addresses. So if all members are fine, an endpoint that does
- * not answer may be all that is listed of the source. */
-static void check_sources(const struct survey *first, const struct session *session,
-                          json_t *warnings)
+/* The ID of a source or target of this cluster that has not answered, or NULL. */
+static const char *missing_partner(const struct survey *first, const struct survey *survey)
+{
+    const json_t *moves = shards_field(survey, "moves");
+    for (size_t i = 0; i <= json_array_size(moves); i++) {
+        const json_t *record = i == 0 ? shards_field(survey, "own") : json_array_get(moves, i - 1);
+        if (json_is_object(record) && !json_is_true(json_object_get(record, "from_etcd")) &&
+            survey_of(first, field_text(record, "cluster_id")) == NULL)
+            return field_text(record, "cluster_id");
+    }
+    return NULL;
+}
+
+/* A target does not know its source's addresses, and those of a target may be hidden. So if nothing
+ * else is wrong, an endpoint that does not answer may be all that is listed of a shard. */
+static void check_silent(const struct survey *first, const struct session *session,
+                         json_t *warnings)
 {
     const char *silent = NULL;
-    const char *source = NULL;
+    const char *missing = NULL;
     for (size_t i = 0; i < session->endpoints_count; i++) {
         if (cluster_at(first, &session->endpoints[i]) == NULL)
             silent = session->endpoints[i].text;
     }
     for (const struct survey *at = first; at != NULL; at = at->next) {
-        const json_t *own = shards_field(at, "own");
         if (strcmp(survey_health(at, "health"), "healthy") != 0)
             return;
-        if (json_is_object(own) && !json_is_true(json_object_get(own, "from_etcd")) &&
-            survey_of(first, field_text(own, "cluster_id")) == NULL)
-            source = field_text(own, "cluster_id");
+        missing = missing != NULL ? missing : missing_partner(first, at);
     }
-    if (silent != NULL && source != NULL)
+    if (silent != NULL && missing != NULL && json_array_size(warnings) == 0)
         json_array_append_new(
             warnings,
-            json_pack("{ss s[] so ss}", "kind", "source down", "members", "text",
-                      json_sprintf("%s does not answer, and may be the source of the split, "
+            json_pack("{ss s[] so ss}", "kind", "shard down", "members", "text",
+                      json_sprintf("%s does not answer, and may belong to another shard, such as "
                                    "cluster %s",
-                                   silent, source),
+                                   silent, missing),
                       "advice",
                       "Start that cluster's members. If the address is no longer in use, remove "
                       "it from --endpoints."));
@@ -223,8 +233,8 @@ static void check_sources(const struct survey *first, const struct session *sess
 static const char *owners_headline(const json_t *warnings)
 {
     const char *kind = field_text(json_array_get(warnings, 0), "kind");
-    return strcmp(kind, "two owners") == 0    ? "Degraded: a prefix has two owners"
-           : strcmp(kind, "source down") == 0 ? "Degraded: an endpoint does not answer"
+    return strcmp(kind, "two owners") == 0   ? "Degraded: a prefix has two owners"
+           : strcmp(kind, "shard down") == 0 ? "Degraded: an endpoint does not answer"
            : strcmp(kind, "no owner") == 0
                ? "Degraded: a prefix has no owner"
                : "Degraded: the target of a moved prefix does not answer";
@@ -275,7 +285,7 @@ void shards_survey(struct survey *survey, struct session *session)
         survey_cluster(survey, last, session, cluster);
     }
     json_t *warnings = check_owners(survey, session);
-    check_sources(survey, session, warnings);
+    check_silent(survey, session, warnings);
     if (survey->next != NULL || json_array_size(warnings) > 0)
         survey->overall = overall_of(survey, warnings);
     json_decref(warnings);
