@@ -95,10 +95,20 @@ void fetch_resume(struct replica *r)
         fetch_end(r);
 }
 
+static bool is_sick(const struct replica *r, uint16_t node)
+{
+    int index = members_index(r, node);
+    return index >= 0 && (r->sick >> index & 1) != 0;
+}
+
 void fetch_from(struct replica *r, uint16_t from, uint64_t slot)
 {
     struct catchup *c = r->catchup;
     ensure(slot > machine_slot(r->machine));
+    /* As in fetch_tick, where the engine cannot name a peer that is in a later configuration. */
+    bool overdue = c->fetch.link_bytes != UINT64_MAX;
+    if (from != NODE_NONE && overdue && is_sick(r, c->fetch.from) && !is_sick(r, from))
+        fetch_give_up(r);
     if (from == NODE_NONE || fetch_active(r) || replica_now(r) < c->retry_ns)
         return;
     /* Entries would be dropped. On a full disk, a snapshot may still help. */
@@ -122,12 +132,6 @@ void fetch_on_reachable(struct replica *r, uint16_t node)
         return;
     fetch_end(r);
     fetch_from(r, node, machine_slot(r->machine) + 1);
-}
-
-static bool is_sick(const struct replica *r, uint16_t node)
-{
-    int index = members_index(r, node);
-    return index >= 0 && (r->sick >> index & 1) != 0;
 }
 
 /* NODE_NONE if only sick peers have the next slot. */
