@@ -56,7 +56,7 @@ struct backend *nearest_find(struct upstream *upstream)
             ping_send(backend, now);
         if (!slow || !is_nearer(backend, active))
             backend->nearer_ms = 0;
-        else if (backend->nearer_ms == 0 || !backend_healthy(backend))
+        else if (backend->nearer_ms == 0 || !backend_healthy(backend) || backend->disk_full)
             backend->nearer_ms = now;
         else if (now - backend->nearer_ms >= NEARER_FOR_MS &&
                  (nearest == NULL || backend->distance_ms < nearest->distance_ms))

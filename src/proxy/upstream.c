@@ -11,6 +11,7 @@
 #define LATE_MS 200    /* after this long without an answer, the other members are probed too */
 #define STANDBY_MS 200 /* one of them must then answer for this long */
 #define HEALTHY_MS 2000
+#define DISK_FULL_FIELD 4 /* of a ShardResponse */
 #define USUAL_MS_MAX 1500 /* the most of a probe's time that distance explains */
 
 /* A Range of the key "\0" that returns no data. */
@@ -124,6 +125,9 @@ static void on_probe_message(struct grpc_call *probe, struct bytes message)
     if (backend->kind == SERVER_UNKNOWN || !field_next(&response, &field) || field.number != 1)
         return;
     struct reader header = reader_of(field.content);
+    backend->disk_full = false;
+    while (backend->kind == SERVER_SYNOD && field_next(&response, &field))
+        backend->disk_full |= field.number == DISK_FULL_FIELD && field.value != 0;
     if (!field_next(&header, &field) || field.number != 1)
         return;
     backend->upstream->proxy->changed |= backend->cluster != field.value;
@@ -314,14 +318,28 @@ static bool can_take_over(const struct backend *backend, bool lost, bool anybody
     return lost || backend->answered_ms >= backend->standby_ms + STANDBY_MS;
 }
 
+/* A member that can accept the writes which the one in use refuses, or NULL. */
+static struct backend *find_space(const struct upstream *upstream)
+{
+    for (size_t i = 0; i < upstream->backends_count && upstream->active->disk_full; i++) {
+        if (backend_healthy(upstream->backends[i]) && !upstream->backends[i]->disk_full)
+            return upstream->backends[i];
+    }
+    return NULL;
+}
+
 /* Calls in progress stay with their member. It is probed until they have ended, and they fail if it
  * stops answering while the member in use does. */
-static void move_nearer(struct upstream *upstream)
+static void move_to_better(struct upstream *upstream)
 {
-    struct backend *nearer = nearest_find(upstream);
-    if (nearer != NULL) {
-        backend_log(nearer, LOG_INFO, "switching to a nearer member", NULL);
-        upstream->active = nearer;
+    struct backend *better = nearest_find(upstream);
+    if (better != NULL)
+        backend_log(better, LOG_INFO, "switching to a nearer member", NULL);
+    else if ((better = find_space(upstream)) != NULL)
+        backend_log(better, LOG_WARN, "switching to another member",
+                    "the disk of the member in use is full");
+    if (better != NULL) {
+        upstream->active = better;
         upstream->proxy->changed = true;
     }
     for (size_t i = 0; i < upstream->backends_count; i++) {
@@ -336,7 +354,7 @@ static void move_nearer(struct upstream *upstream)
 void upstream_maintain(struct upstream *upstream)
 {
     names_maintain(upstream);
-    move_nearer(upstream);
+    move_to_better(upstream);
     struct backend *active = upstream->active;
     uint64_t now = proxy_now(upstream->proxy);
     bool lost = backend_lost(active);
@@ -347,7 +365,7 @@ void upstream_maintain(struct upstream *upstream)
     for (size_t i = 0; i < upstream->backends_count; i++) {
         struct backend *backend = upstream->backends[i];
         bool wanted = backend == active || suspect || backend->kind == SERVER_UNKNOWN ||
-                      backend->nearer_ms != 0 || !backend_idle(backend);
+                      active->disk_full || backend->nearer_ms != 0 || !backend_idle(backend);
         if (wanted && now >= backend->probed_ms + PROBE_EVERY_MS)
             probe_send(backend);
         if (!suspect)

@@ -48,6 +48,7 @@ struct backend {
     enum server_kind kind;
     uint64_t cluster; /* the ID in its last answer; 0: none on this connection */
     bool was_member;  /* it has had the upstream's ID */
+    bool disk_full;   /* by its last answer */
     bool was_connected;
     bool reported_down;
     bool reported_foreign;

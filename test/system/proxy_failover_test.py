@@ -6,7 +6,9 @@ survive. Resumption times are printed. --acceptance also enforces them, and need
 A fault usually hits the leader in its first second, when it still has the full election timeout. That is the slowest case.
 """
 import collections
+import contextlib
 import json
+import os
 import queue
 import signal
 import statistics
@@ -151,6 +153,33 @@ def corrupt_member(check, made, front):
           front.api.Range(api.RangeRequest(key=b"a"), timeout=30).header.member_id != identifier)
 
 
+def full_disk(run, check):
+    made = run.cluster(3, name="full")
+    for member in made.members:
+        os.makedirs(member.data)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=200m", "none", member.data], check=True)
+    leader = made.start().leader()
+    full = next(member for member in made.members if member is not leader)
+    front = Proxy(run, [full.endpoint, *(member.endpoint for member in made.members if member is not full)]).start()
+    cluster.wait_until("it uses the first member", lambda: front.active() == full.endpoint)
+    with open(f"{full.data}/ballast", "wb") as ballast:
+        subprocess.run(["cat", "/dev/zero"], stdout=ballast, stderr=subprocess.DEVNULL, check=False)
+    written = 0
+
+    def writes():
+        nonlocal written
+        with contextlib.suppress(grpc.RpcError):
+            front.api.Put(api.PutRequest(key=b"pad", value=os.urandom(500_000)), timeout=30)
+            written += 1
+        return written == 60
+    cluster.wait_until("30 MB are written through the proxy", writes)
+    check("it leaves a member whose disk is full", front.active() != full.endpoint)
+    front.stop()
+    made.stop()
+    for member in made.members:
+        subprocess.run(["umount", member.data], check=True)
+
+
 def full_load(run, check, made, seconds):
     front = Proxy(run, made.endpoints).start()
     end, done, errors = time.monotonic() + seconds, 0, 0
@@ -176,6 +205,8 @@ def test(run):
         corrupt_member(check, made, front)
     front.stop()
     made.stop()
+    if run.arguments.full_disk:
+        full_disk(run, check)
     if run.arguments.load_seconds:
         full_load(run, check, proxy_members.start(run, "loaded"), run.arguments.load_seconds)
     check.finish()
@@ -187,7 +218,10 @@ if __name__ == "__main__":
                         help="require reads to resume within 1 s (follower) or 2 s (leader); defaults to 20 rounds and 600 s of load")
     parser.add_argument("--rounds", type=int, help="repetitions of each fault in each role (default: 1, nightly 5)")
     parser.add_argument("--load-seconds", type=int, help="duration of full load, which must cause no failover (default: 0)")
+    parser.add_argument("--full-disk", action="store_true", help="also fill the disk of the member in use; needs a mount namespace")
     arguments = parser.parse_args(sys.argv[1:])
+    if arguments.full_disk:
+        cluster.in_namespaces("--mount")
     if arguments.rounds is None:
         arguments.rounds = 20 if arguments.acceptance else cluster.by_level(1, 1, 5)
     if arguments.load_seconds is None:

@@ -89,6 +89,7 @@ static void reply_view(struct call *call, const struct view *view)
     struct shard shard;
     struct bytes asked = bytes_of(view->prefix, view->prefix_size);
     response.moves = moves;
+    response.disk_full = front_status(call->front)->journal.full;
     if (shard_own(machine, &shard)) {
         response.own = view->anonymous && !bytes_begin(asked, shard.prefix)
                            ? placeholder(call, asked, shard.phase)
