@@ -40,7 +40,8 @@ static const void *ask(struct import *import, const struct rpc_method *method)
 struct space {
     uint64_t quota; /* 0: none, or unknown */
     uint64_t used;
-    bool alarm; /* NOSPACE */
+    bool alarm;                 /* NOSPACE */
+    struct check_name low_disk; /* a member whose disk is full or nearly so; empty: none */
 };
 
 /* The smallest quota counts, because any member can raise the alarm for the whole cluster. */
@@ -49,13 +50,16 @@ static struct space target_space(struct import *import)
     const Etcdserverpb__StatusResponse *status = ask(import, &rpc_status);
     if (status == NULL || status->dbsizequota <= 0)
         return (struct space){0};
-    struct space space = {(uint64_t)status->dbsizequota, (uint64_t)status->dbsize, false};
+    struct space space = {.quota = (uint64_t)status->dbsizequota, .used = (uint64_t)status->dbsize};
     for (size_t i = 0; i < status->n_errors; i++)
         space.alarm |= strstr(status->errors[i], "alarm:NOSPACE") != NULL;
     json_t *document = status_parse(ask(import, &rpc_health));
     const json_t *member;
     for (size_t i = 0; (member = status_member_at(document, i)) != NULL; i++) {
-        json_int_t quota = field_number(json_object_get(member, "report"), "quota_bytes");
+        const json_t *report = json_object_get(member, "report");
+        json_int_t quota = field_number(report, "quota_bytes");
+        if (field_number(report, "disk_low") != 0 || field_number(report, "disk_full") != 0)
+            space.low_disk = check_name(bytes_text(field_text(member, "name")));
         if (quota > 0)
             space.quota = min_u64(space.quota, (uint64_t)quota);
     }
@@ -93,6 +97,10 @@ static void check_quota(struct import *import, uint64_t bytes)
                       "%s refuses writes because of a NOSPACE alarm: once its quota has space, run "
                       "`synod alarm disarm` there",
                       check_target_name(import));
+    if (space.low_disk.text[0] != '\0')
+        check_finding(import, FINDING_WARNING, "disk",
+                      "the disk of %s's member %s is full, or nearly: free space there",
+                      check_target_name(import), space.low_disk.text);
     uint64_t quota = space.quota;
     uint64_t total = space.used + bytes;
     bool tree = !import->etcd && !import->consul;

@@ -333,7 +333,8 @@ enum exit_code mover_run(struct mover *m, const char *advice)
     if (code == EXIT_CODE_OK) {
         import_report(&m->import, "done", "");
         if (!m->target->json && m->freezes > 0)
-            printf("Writes paused for %" PRIu64 " ms.\n", m->import.pause_ms);
+            printf("Writes paused for %" PRIu64 " ms%s.\n", m->import.pause_ms,
+                   m->freezes > 1 ? " in the last attempt, and also in earlier ones" : "");
         if (m->copied_all_leases)
             (void)fputs(
                 "warning: the source runs an older version of Synod, so some leases may now "
