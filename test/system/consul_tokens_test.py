@@ -208,7 +208,7 @@ def restored(run, check, admin, secrets):
     text = admin("snapshot", "verify", backup)
     check("verify counts Consul's data", "Consul data: 4 keys, 3 service instances, 0 sessions, 4 tokens" in text, text)
     text = admin("backup", run.folder)
-    check("backup counts Consul's keys", text.endswith(", 0 keys, 4 Consul keys\n"), text)
+    check("backup counts Consul's keys", text.endswith("revision 1, 4 Consul keys\n"), text)
     made = consul_cluster.Synod(run, 1, ["--consul-default-user", "guest"], name="restored")
     member = made.members[0]
     admin("snapshot", "restore", backup, "--data-dir", member.data, "--name", member.name, "--initial-cluster",

@@ -6,6 +6,7 @@ The checks of the chunks also run through the proxy, and against etcd if it is i
 import base64
 import contextlib
 import hashlib
+import itertools
 import json
 import os
 import shutil
@@ -78,7 +79,7 @@ def snapshot(check, member):
 
 
 def failures(check, run):
-    """The member cancels snapshots that block a compaction while it is over its quota."""
+    """The member cancels snapshots if the overwritten data that they have yet to read takes too much memory."""
     member = run.cluster(1, name="small", extra=["--quota-backend-bytes=40000000"]).start().members[0]
     for n in range(30):
         member.api.Put(api.PutRequest(key=b"big/%d" % n, value=os.urandom(1000000)), timeout=30)
@@ -87,9 +88,11 @@ def failures(check, run):
     curl = run.spawn(["curl", "-sN", "--http2-prior-knowledge", "-d{}", member.client_url + path], stdout=subprocess.PIPE)
     next(download), websocket.receive(), curl.stdout.read(1)
 
+    keys = itertools.cycle(range(30))
+
     def cancelled():
         with contextlib.suppress(grpc.RpcError):  # the store may be full
-            put = member.api.Put(api.PutRequest(key=b"big/0", value=os.urandom(1000000)), timeout=30)
+            put = member.api.Put(api.PutRequest(key=b"big/%d" % next(keys), value=os.urandom(1000000)), timeout=30)
             member.api.Compact(api.CompactionRequest(revision=put.header.revision), timeout=30)
         return "read backups faster" in member.log_tail()
     cluster.wait_until("the snapshots are cancelled", cancelled, 30)

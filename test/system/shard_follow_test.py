@@ -259,7 +259,7 @@ def chain_and_users(s):
     s.synod("get p/deep/2 --user root:secret", says="far")
     page = str(cluster.http_get(f"{s.a.client_url}/status.json"))
     s.check("/status.json hides prefixes and endpoints", "dropped" in page and '"prefix"' not in page and s.b.endpoint not in page, page)
-    s.synod("status", says="add --user")
+    s.synod("status", says="need --user")
     s.check.equal("a user sees them", s.shards(s.a, "--user root:secret")["moves"][0]["prefix"], "p/")
     s.page("hidden", s.a, "log in to see it")
     s.page("logged-in", s.a, s.b.client_url, "Moved and not shown: p/.", login=True)
