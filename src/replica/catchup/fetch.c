@@ -105,14 +105,16 @@ void fetch_from(struct replica *r, uint16_t from, uint64_t slot)
 {
     struct catchup *c = r->catchup;
     ensure(slot > machine_slot(r->machine));
-    /* As in fetch_tick, where the engine cannot name a peer that is in a later configuration. */
-    bool overdue = c->fetch.link_bytes != UINT64_MAX;
-    if (from != NODE_NONE && overdue && is_sick(r, c->fetch.from) && !is_sick(r, from))
-        fetch_give_up(r);
-    if (from == NODE_NONE || fetch_active(r) || replica_now(r) < c->retry_ns)
+    if (from == NODE_NONE || replica_now(r) < c->retry_ns)
         return;
     /* Entries would be dropped. On a full disk, a snapshot may still help. */
     if (replica_disk_lags(r) && !journal_low_on_space(r->journal))
+        return;
+    /* As in fetch_tick, where the engine cannot name a peer that is in a later configuration. */
+    bool overdue = c->fetch.link_bytes != UINT64_MAX;
+    if (overdue && is_sick(r, c->fetch.from) && !is_sick(r, from))
+        fetch_give_up(r);
+    if (fetch_active(r))
         return;
     /* Timers and heartbeats recur in a fixed order, so the first peer that is named after a failure
      * may always be the one that cannot help. Skipping at random gives the others a chance. */
