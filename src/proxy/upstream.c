@@ -183,6 +183,7 @@ static void on_lane_state(struct grpc_connection *lane)
         return;
     backend->kind = SERVER_UNKNOWN; /* another program may have the address now */
     backend->standby_ms = backend->cluster = backend->distance_ms = 0;
+    backend->disk_full = false;
     if (lane->state != GRPC_READY) {
         if (!backend->reported_down && backend->upstream->proxy->stop_ms == 0)
             backend_log(backend, LOG_WARN, "no connection to a member; retrying", lane->error);
@@ -322,8 +323,9 @@ static bool can_take_over(const struct backend *backend, bool lost, bool anybody
 static struct backend *find_space(const struct upstream *upstream)
 {
     for (size_t i = 0; i < upstream->backends_count && upstream->active->disk_full; i++) {
-        if (backend_healthy(upstream->backends[i]) && !upstream->backends[i]->disk_full)
-            return upstream->backends[i];
+        struct backend *backend = upstream->backends[i];
+        if (backend_healthy(backend) && !backend_late(backend) && !backend->disk_full)
+            return backend;
     }
     return NULL;
 }
