@@ -244,8 +244,8 @@ void record_before_write(struct import *import)
                going(import)) {
         import->superseded = true;
         import_fail(import, EXIT_CODE_FAILED,
-                    "another run has finished this import, it was dismissed, or the cluster was "
-                    "emptied. This run stops, because clients may be using the cluster");
+                    "another run has finished this import, or it was dismissed. This run stops, "
+                    "because clients may be using the cluster. If it was emptied, import again");
     }
 }
 

@@ -292,8 +292,8 @@ static enum exit_code check_target_active(const struct options *options,
         session_try(&target, &rpc_shard_activate, &move->base) != EXIT_CODE_OK) {
         print_safely(stderr,
                      "synod shard: cannot confirm that the target at %s serves the prefix, so "
-                     "nothing was deleted. Run `synod shard split` again to finish the move, or to "
-                     "record the target's new address\n",
+                     "nothing was deleted. If it is running, run `synod shard split` again to "
+                     "finish the move, or to record the target's new address\n",
                      move->endpoints);
         if (code == EXIT_CODE_OK)
             code = EXIT_CODE_FAILED;

@@ -334,7 +334,7 @@ enum exit_code mover_run(struct mover *m, const char *advice)
         import_report(&m->import, "done", "");
         if (!m->target->json && m->freezes > 0)
             printf("Writes paused for %" PRIu64 " ms%s.\n", m->import.pause_ms,
-                   m->freezes > 1 ? " in the last attempt, and also in earlier ones" : "");
+                   m->freezes > 1 ? ", and perhaps in earlier attempts too" : "");
         if (m->copied_all_leases)
             (void)fputs(
                 "warning: the source runs an older version of Synod, so some leases may now "

@@ -231,6 +231,8 @@ uint64_t source_last_index(struct source *source)
         return 0;
     const struct http_reply *reply =
         get(source, "/v1/kv/", source->prefix, "synod-import-probe?consistent");
+    if (status_of(reply) != 200 && status_of(reply) != 404)
+        fail_request(source, reply);
     return status_of(reply) == 404 && take_index(reply, &index) ? index : 0;
 }
 
