@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 import threading
+import types
 
 import cluster
 import etcd_api as api
@@ -147,6 +148,20 @@ def last_step(run, check):
         made.stop()
 
 
+def uneven_quota(run, check):
+    source = run.cluster(1, name="three-megabytes", server=[shutil.which("etcd")]).start().members[0]
+    for number in range(8):
+        put(source, [b"%d" % number], run.random.randbytes(400_000))
+    made = run.cluster(name="uneven").start()
+    made.members[2].stop()
+    made.members[2].start("--quota-backend-bytes=2000000")
+    cluster.wait_until("the small quota is known",
+                       lambda: '"quota_bytes":2000000' in cluster.http_get(f"{made.members[0].client_url}/status.json", 60)[1])
+    code, complaint = Import(run, source, types.SimpleNamespace(endpoints=made.endpoints[:1]), "--once").end()
+    check("another member's small quota is only a warning", code == 0 and "--quota-backend-bytes" in complaint, complaint)
+    made.stop()
+
+
 def far_behind(run, check):
     """etcd sends a thousand revisions in one message, whatever their size."""
     source = run.cluster(1, name="ahead", server=[shutil.which("etcd")]).start().members[0]
@@ -214,6 +229,7 @@ def test(run):
     moves(run, check, source, made)
     refuses(run, check, source, made)
     last_step(run, check)
+    uneven_quota(run, check)
     far_behind(run, check)
     base_revision(run, check)
     permissions(run, check)

@@ -38,7 +38,8 @@ static const void *ask(struct import *import, const struct rpc_method *method)
 }
 
 struct space {
-    uint64_t quota; /* 0: none, or unknown */
+    uint64_t quota;     /* 0: none, or unknown */
+    uint64_t own_quota; /* of the member in use */
     uint64_t used;
     bool alarm;                 /* NOSPACE */
     struct check_name low_disk; /* a member whose disk is full or nearly so; empty: none */
@@ -51,6 +52,7 @@ static struct space target_space(struct import *import)
     if (status == NULL || status->dbsizequota <= 0)
         return (struct space){0};
     struct space space = {.quota = (uint64_t)status->dbsizequota, .used = (uint64_t)status->dbsize};
+    space.own_quota = space.quota;
     for (size_t i = 0; i < status->n_errors; i++)
         space.alarm |= strstr(status->errors[i], "alarm:NOSPACE") != NULL;
     json_t *document = status_parse(ask(import, &rpc_health));
@@ -107,6 +109,9 @@ static void check_quota(struct import *import, uint64_t bytes)
     uint64_t usable = tree ? quota / 4 * 3 : quota;
     if (total <= usable / 10 * 9)
         return;
+    /* An import succeeds despite another member's smaller quota, so that is only a warning. */
+    if (!import->check.split)
+        usable = tree ? space.own_quota / 4 * 3 : space.own_quota;
     check_finding(
         import, (import->replaces ? bytes : total) > usable ? misfit(import) : FINDING_WARNING,
         "quota",

@@ -143,7 +143,7 @@ static void report_unfinished(struct import *import)
                       "unfinished",
                       "an import into this cluster is running, or was interrupted: let it finish, "
                       "or run it again%s",
-                      import->etcd ? ". Until then, the imported leases do not expire" : "");
+                      import->etcd ? ". Until then, the imported leases may not expire" : "");
 }
 
 static void refuse_filled(struct import *import)
