@@ -435,6 +435,8 @@ void addresses_ask(struct sim_member *m, const char *url, struct bytes question)
 
 /* rejoin.c */
 void rejoin_tick(struct sim *sim);
+/* The member has applied an entry, or loaded a snapshot. */
+void rejoin_check_state(struct sim_member *m, const struct machine *machine);
 /* replica_config.on_replaced */
 void rejoin_on_replaced(void *owner, const struct identity *identity);
 /* Whether this spare machine, with this identity, waits for the disk of a removed member. */

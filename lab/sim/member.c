@@ -154,6 +154,7 @@ static void on_applied(void *owner, uint64_t slot, const struct machine *machine
     const struct store *store = machine_store((struct machine *)(uintptr_t)machine);
     m->sim->result->compressed |= store_logical_size(store) > store_size(store);
     trace_fold(m->sim, TRACE_APPLIED, m->index, slot, machine_digest(machine));
+    rejoin_check_state(m, machine);
     if (o->on_applied != NULL)
         o->on_applied(o->owner, slot, machine);
     m->proposed_ns = 0;
@@ -165,6 +166,7 @@ static void on_installed(void *owner, uint64_t slot, const struct machine *machi
     struct sim_member *m = owner;
     const struct replica_observer *o = oracle_observer(m->sim->oracle, m->index);
     sim_trace(m->sim, m->index, "installed", slot, machine_digest(machine));
+    rejoin_check_state(m, machine);
     if (o->on_installed != NULL)
         o->on_installed(o->owner, slot, machine);
 }

@@ -8,7 +8,8 @@
  * identity, because a machine keeps its node number in the simulator.
  *
  * The oracle `rejoin` demands that no current member gives up its identity, and that a member that
- * knows of its removal serves nothing. A member that is never told fails `liveness`. */
+ * knows of its removal serves nothing and gets no later state. A member that is never told fails
+ * `liveness`. */
 #include "replica/internal.h"
 #include "replica/membership/membership.h"
 #include "sim/internal.h"
@@ -40,6 +41,15 @@ bool rejoin_awaits_disk(const struct sim_member *m, const struct identity *ident
             return true;
     }
     return false;
+}
+
+void rejoin_check_state(struct sim_member *m, const struct machine *machine)
+{
+    const struct era *era = machine_era(machine);
+    uint16_t self = (uint16_t)(m->index + 1);
+    bool removed = self <= era->node_last && configuration_index(&era->configuration, self) < 0;
+    demand(m, !removed || machine_slot(machine) == era->slot, "rejoin",
+           "member %u has a state from after its removal", m->index + 1);
 }
 
 void rejoin_on_replaced(void *owner, const struct identity *identity)

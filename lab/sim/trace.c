@@ -18,7 +18,7 @@
 static const char *const message_names[] = {
     "?",       "engine",   "forward",       "fetch",          "log",       "log end",
     "nothing", "snapshot", "snapshot read", "snapshot chunk", "lease ask", "lease tell",
-    "greet",   "full",     "founding",      "report"};
+    "greet",   "full",     "founding",      "report",         "removed"};
 static const char *const voter_status_names[] = {"", "new", "lost", "whole"};
 
 static void fold(struct sim *sim, uint64_t what, uint32_t index, uint64_t a, uint64_t b)

@@ -60,6 +60,7 @@ struct replica {
     bool started;
     bool engine_started;
     bool ready;         /* on_ready was called */
+    bool removed;       /* by its own log */
     bool awaits_return; /* it was removed, and keeps running only to be added again */
     /* Refusals prove that it was removed. The cluster may still need its log. */
     bool removal_evident;

@@ -37,6 +37,7 @@ static void code_message(struct codec *c, struct message *m)
         break;
     case MESSAGE_FORWARD:
     case MESSAGE_FULL:
+    case MESSAGE_REMOVED:
         break;
     case MESSAGE_FETCH:
         code_u64(c, &m->id);

@@ -30,7 +30,8 @@ enum message_kind {
     MESSAGE_BOOTSTRAP = 14, /* inner: a header of the bootstrap's Paxos; payload: disk IDs */
     MESSAGE_REPORT = 15,    /* id: the sender's clock; echo, wall_ms; inner: the monitor's report.
                                Without inner, the payload is a health probe */
-    MESSAGE_KIND_LAST = MESSAGE_REPORT,
+    MESSAGE_REMOVED = 16,   /* the receiver was removed, and the sender has applied a later entry */
+    MESSAGE_KIND_LAST = MESSAGE_REMOVED,
 };
 
 struct message {

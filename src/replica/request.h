@@ -113,8 +113,7 @@ void replica_read_covered(struct replica *replica, struct request *request);
 /* May anything be answered from the local state? OK, or the first reason that applies:
  *   CORRUPT      The state differs from the majority's. This is final.
  *   CATCHING_UP  The member is new or has lost its data, and may lack writes that were complete
- *                before it started. A successful replica_read ends this. Or it was removed, and
- *                waits to be added again.
+ *                before it started. A successful replica_read ends this. Or it was removed.
  *   INSTALLING   See replica_installing. */
 enum status replica_readable(const struct replica *replica);
 /* May a serializable read use the local state now? True if the state is readable, and cannot be

@@ -6,7 +6,9 @@
  * member applied it from its own log, and all records that it had appended by then are durable.
  * Below an installed snapshot, the log may hold values that were accepted but never chosen. And
  * until the record of the chosen value is durable, a read may find an older record of the same
- * slot. */
+ * slot.
+ *
+ * Invariant: a removed member gets no entry after the one that removed it, and no snapshot. */
 #include "replica/catchup/source.h"
 
 #include "replica/storage/storage.h"
@@ -223,6 +225,21 @@ bool source_suspect(const struct replica *r)
     return machine_alarmed(r->machine, ALARM_CORRUPT, members_id(r, r->self));
 }
 
+/* The last slot that this peer may get. The previous configuration ended at r->era.slot, unless a
+ * later snapshot was installed, and then the log up to there is not served at all. */
+static uint64_t last_allowed(const struct serve *s)
+{
+    const struct replica *r = s->replica;
+    if (!members_removed(r, s->node))
+        return UINT64_MAX;
+    return configuration_index(&r->previous, s->node) >= 0 ? r->era.slot : 0;
+}
+
+static uint64_t last_servable(const struct serve *s)
+{
+    return min_u64(s->replica->source->log_upto, last_allowed(s));
+}
+
 /* The log lacks this slot, because it was trimmed or an installed snapshot left a gap. If the
  * newest snapshot does not cover the slot either, the log is damaged, and a new snapshot must
  * replace it. */
@@ -230,6 +247,10 @@ static void serve_without_log(struct serve *s, uint64_t slot)
 {
     struct replica *r = s->replica;
     const struct snapshot_info *has = &r->snapshot;
+    if (members_removed(r, s->node)) {
+        answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
+        return;
+    }
     if (has->slot < slot)
         snapshots_demand(r);
     else if (r->source->damaged)
@@ -264,7 +285,7 @@ static void on_log_read(struct journal_read *read, enum status status,
         return;
     }
     uint64_t next = read->slot + count;
-    bool more = next <= r->source->log_upto; /* the next request will be answered at once */
+    bool more = next <= last_servable(s); /* the next request will be answered at once */
     for (uint32_t i = 0; i < count; i++) {
         struct message log = {MESSAGE_LOG, .slot = read->slot + i, .inner = entries[i].header};
         answer(s, log, entries[i].entry);
@@ -285,13 +306,13 @@ static void on_log_read(struct journal_read *read, enum status status,
 static void log_read(struct serve *s, uint64_t slot)
 {
     struct replica *r = s->replica;
-    uint32_t count = (uint32_t)min_u64(r->source->log_upto - slot + 1, SERVE_ENTRIES_MAX);
+    uint32_t count = (uint32_t)min_u64(last_servable(s) - slot + 1, SERVE_ENTRIES_MAX);
     s->log = (struct journal_read){.slot = slot,
                                    .count_max = count,
                                    .bytes_max = SERVE_BYTES_MAX,
                                    .owner = s,
                                    .done = on_log_read};
-    ensure(!s->log_busy && slot >= r->source->log_from && slot <= r->source->log_upto);
+    ensure(!s->log_busy && slot >= r->source->log_from && slot <= last_servable(s));
     s->log_busy = true;
     journal_read(r->journal, &s->log);
 }
@@ -342,7 +363,7 @@ static void serve_fetch(struct replica *r, struct serve *s, const struct message
         return; /* the read in progress also answers the repeated request */
     enum servable servable = source_servable(r, m->slot);
     bool logged = is_logged(r, m->slot);
-    if (m->slot > machine_slot(r->machine) || m->slot == 0 ||
+    if (m->slot > min_u64(machine_slot(r->machine), last_allowed(s)) || m->slot == 0 ||
         (logged && (servable == SERVABLE_LATER || !may_answer(r, s, m->slot)))) {
         answer(s, (struct message){.kind = MESSAGE_NOTHING}, NULL);
     } else if (logged) {
@@ -489,6 +510,6 @@ void source_on_request(struct replica *r, uint16_t from, const struct message *m
     struct serve *s = r->diverged ? NULL : serve_of(r, from);
     if (s != NULL && m->kind == MESSAGE_FETCH)
         serve_fetch(r, s, m);
-    else if (s != NULL)
+    else if (s != NULL && !members_removed(r, from))
         serve_chunk(r, s, m);
 }

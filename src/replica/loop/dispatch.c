@@ -41,6 +41,12 @@ static void on_outsider(struct replica *r, uint16_t from, const struct message *
         discovery_on_caller(r, from);
         return;
     }
+    if (message->kind == MESSAGE_REMOVED) {
+        removal_on_dismissed(r);
+        return;
+    }
+    if (members_removed(r, from))
+        removal_on_caller(r, from, message);
     if (message->kind != MESSAGE_ENGINE && message->kind != MESSAGE_HANDSHAKE) {
         on_catchup(r, from, message, payload);
         return;
@@ -135,9 +141,10 @@ void dispatch_message(void *owner, uint16_t from, struct bytes header, struct bl
     if (!handshake && index >= 0 && !(current && history_admits(r, index, &message)))
         return;
     /* Any peer may fetch chosen entries, because it may be too far behind for a handshake. The end
-     * of an answer also counts if this member joined in the middle of it. */
+     * of an answer also counts if this member joined in the middle of it. A removed member gets no
+     * handshakes. */
     bool harmless = message.kind == MESSAGE_FETCH || message.kind == MESSAGE_SNAPSHOT_READ ||
-                    message.kind == MESSAGE_LOG_END;
+                    message.kind == MESSAGE_LOG_END || message.kind == MESSAGE_REMOVED;
     if (r->installing && message.kind != MESSAGE_FETCH && message.kind != MESSAGE_SNAPSHOT_READ)
         return; /* as if the link had lost it */
     if (index < 0 || harmless) {

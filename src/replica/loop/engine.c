@@ -11,6 +11,7 @@ static void adopt(struct replica *r)
     struct configuration *configuration = &r->era.configuration;
     uint16_t self = r->self;
     r->era = *machine_era(r->machine);
+    r->removed = members_removed(r, self);
     if (configuration_index(configuration, self) < 0) {
         ensure(configuration->count < MEMBERS_MAX);
         configuration->members[configuration->count++] =

@@ -55,6 +55,8 @@ bool join_on_question(void *owner, struct bytes url, struct buffer *answer);
 void peers_init(struct replica *r);
 /* A snapshot has replaced the state, and so any address may have changed. */
 void peers_on_snapshot(struct replica *r);
+/* Closes the links to removed members, which are refused from then on. */
+void peers_drop_removed(struct replica *r);
 void peers_tick(struct replica *r);
 
 /* --- removal.c: a member outside the configuration -------------------------------------------- */
@@ -62,6 +64,10 @@ void peers_tick(struct replica *r);
 void removal_init(struct replica *r);
 /* The world's event: this peer has refused the link, because it does not know this member. */
 void removal_on_refused(void *owner, uint16_t node);
+/* MESSAGE_REMOVED has arrived. */
+void removal_on_dismissed(struct replica *r);
+/* A removed peer has sent this message. Tells it to leave, once the cluster no longer needs it. */
+void removal_on_caller(struct replica *r, uint16_t node, const struct message *message);
 /* Forgets the refusals, after a link has come up or the configuration has changed. */
 void removal_reset(struct replica *r);
 /* Has the member announced that it was removed and can exit? */

@@ -11,6 +11,7 @@ struct peers {
     uint64_t known;       /* 1 + machine_members_changes at the last update; 0: an update is due */
     uint32_t known_era;   /* the configuration at that update */
     uint64_t known_hints; /* discovery_changes at that update */
+    uint32_t dropped_era; /* in this configuration, removed members have no link */
     bool writing;         /* the identity file */
 };
 
@@ -28,6 +29,12 @@ void peers_init(struct replica *r)
 /* The new state machine counts its changes from zero. */
 void peers_on_snapshot(struct replica *r)
 {
+    r->peers->known = 0;
+}
+
+void peers_drop_removed(struct replica *r)
+{
+    r->peers->dropped_era = r->era.number;
     r->peers->known = 0;
 }
 
@@ -58,7 +65,7 @@ static void update_links(struct replica *r)
             .node = hints[i].node, .url = hints[i].url, .name = members_name(r, hints[i].node)};
     for (uint32_t i = 0; i < r->era.configuration.count; i++)
         peers_add(r, peers, &r->era.configuration.members[i]);
-    for (uint32_t i = 0; i < r->previous.count; i++)
+    for (uint32_t i = 0; i < r->previous.count && r->peers->dropped_era != r->era.number; i++)
         peers_add(r, peers, &r->previous.members[i]);
     for (uint32_t i = 0; i < identity->members_count; i++) {
         const struct identity_member *known = &identity->members[i];

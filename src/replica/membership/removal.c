@@ -1,5 +1,6 @@
 /* A member outside the configuration, because it has not joined yet or was removed. No engine sends
- * to it, so it polls its peers for chosen entries.
+ * to it, so it polls its peers for chosen entries. They serve a removed member only up to its
+ * removal (catchup/source.c), and then tell it to leave.
  *
  * Invariant: a removed member stays until the cluster has progressed without it. The entry that
  * removed it may be durable only here until a quorum of the new configuration has voted, and a
@@ -10,6 +11,8 @@
 #include "replica/recovery/recovery.h"
 
 #define REFUSED_NS (5 * SECOND)
+#define FETCH_GRACE_NS (2 * SECOND) /* for a removed member to fetch the entry that removed it */
+#define HANG_UP_NS (5 * SECOND)
 
 struct removal {
     uint16_t asked;      /* the peer that was polled last */
@@ -17,7 +20,10 @@ struct removal {
     uint64_t refused_ns; /* since when */
     uint64_t leave_ns;   /* a member that may have been replaced does not exit before */
     uint64_t doubted_ns; /* when any peer first refused this initial member, or 0 */
+    bool dismissed;      /* a peer has applied an entry after this member's removal */
     bool left;
+    uint64_t caller;    /* the incarnation of the removed peer that called last, */
+    uint64_t caller_ns; /* and when it first did */
 };
 
 void removal_init(struct replica *r)
@@ -42,9 +48,14 @@ static void record_evidence(struct replica *r)
     r->removal_evident = replica_now(r) - m->doubted_ns >= REFUSED_NS;
 }
 
+static bool configuration_has_progressed(const struct replica *r)
+{
+    return machine_slot(r->machine) > r->era.slot;
+}
+
 static void leave(struct replica *r)
 {
-    ensure(r->removal->refused != 0 || machine_slot(r->machine) > r->era.slot);
+    ensure(r->removal->refused != 0 || r->removal->dismissed || configuration_has_progressed(r));
     /* A replacement that was told the identity of its predecessor needs time to find that out. */
     if (r->removal->leave_ns == 0)
         r->removal->leave_ns = replica_now(r) + REFUSED_NS;
@@ -79,6 +90,32 @@ void removal_on_refused(void *owner, uint16_t node)
         leave(r);
 }
 
+void removal_on_dismissed(struct replica *r)
+{
+    if (voter_is_restored(r))
+        return; /* the peer may belong to another restore of the same backup */
+    r->removal->dismissed = true;
+    leave(r);
+}
+
+/* Release 0.7 ignores MESSAGE_REMOVED. Without a link it is refused, and then leaves too. */
+void removal_on_caller(struct replica *r, uint16_t node, const struct message *message)
+{
+    struct removal *m = r->removal;
+    if (!configuration_has_progressed(r))
+        return;
+    if (m->caller != message->incarnation) {
+        m->caller = message->incarnation;
+        m->caller_ns = replica_now(r);
+    }
+    uint64_t calling_ns = replica_now(r) - m->caller_ns;
+    bool knows = message->era == r->era.number;
+    if (knows || calling_ns >= FETCH_GRACE_NS)
+        replica_send(r, node, &(struct message){.kind = MESSAGE_REMOVED}, NULL);
+    if (calling_ns >= HANG_UP_NS)
+        peers_drop_removed(r);
+}
+
 void removal_reset(struct replica *r)
 {
     r->removal->refused = 0;
@@ -105,11 +142,10 @@ static uint16_t next_known(const struct replica *r, uint16_t after)
 void removal_tick(struct replica *r)
 {
     struct removal *m = r->removal;
-    if (!members_outside(r))
-        return;
-    if (members_removed(r, r->self) && machine_slot(r->machine) > r->era.slot)
+    /* A peer of release 0.7 serves later entries instead of sending MESSAGE_REMOVED. */
+    if (m->dismissed || (members_removed(r, r->self) && configuration_has_progressed(r)))
         leave(r);
-    if (m->left || fetch_active(r))
+    if (!members_outside(r) || m->left || m->dismissed || fetch_active(r))
         return;
     m->asked = next_known(r, m->asked);
     fetch_from(r, m->asked, machine_slot(r->machine) + 1);

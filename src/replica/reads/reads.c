@@ -85,7 +85,7 @@ enum status replica_readable(const struct replica *r)
 {
     if (r->diverged)
         return STATUS_CORRUPT;
-    if (r->awaits_return || (!r->ready && !r->reads.served && !voter_has_data(r)))
+    if (r->removed || r->awaits_return || (!r->ready && !r->reads.served && !voter_has_data(r)))
         return STATUS_CATCHING_UP;
     return r->installing ? STATUS_INSTALLING : STATUS_OK;
 }

@@ -73,7 +73,7 @@ static struct bytes encode(const struct message *m, uint8_t raw[MESSAGE_HEADER_M
 static void every_kind_survives_the_round_trip(void **state)
 {
     (void)state;
-    for (int kind = MESSAGE_ENGINE; kind <= MESSAGE_REPORT; kind++) {
+    for (int kind = MESSAGE_ENGINE; kind <= MESSAGE_KIND_LAST; kind++) {
         uint8_t raw[MESSAGE_HEADER_MAX];
         struct message sent = sample((enum message_kind)kind);
         struct message got;
@@ -115,7 +115,7 @@ static void unknown_kinds_and_flags_are_refused(void **state)
 {
     (void)state;
     struct message got;
-    uint8_t unknown[] = {0, MESSAGE_REPORT + 1, 255};
+    uint8_t unknown[] = {0, MESSAGE_KIND_LAST + 1, 255};
     for (size_t i = 0; i < sizeof unknown; i++)
         assert_int_equal(message_decode(bytes_of(&unknown[i], 1), &got), STATUS_UNSUPPORTED);
     uint8_t raw[MESSAGE_HEADER_MAX];
