@@ -47,5 +47,8 @@ enum status replica_feed_base(struct feed *feed, uint64_t min_slot) MUST_CHECK;
 
 /* Changes when the cluster is restored or recovered by force (identity.h). */
 uint64_t replica_generation(const struct replica *replica);
+/* A random ID of the cluster, never 0. It survives restarts and the replacement of all members. A
+ * cluster that is bootstrapped again, restored or recovered gets another one. */
+uint64_t replica_lineage(const struct replica *replica);
 
 #endif

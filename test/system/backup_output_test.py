@@ -107,7 +107,8 @@ def bad_servers(run, check, good, folder):
             check.equal(f"{what}: every command fails", {synod(*words)[0] for words in (*saves, ("backup", kept, "--keep", "1"))}, {1})
         check("and changes no file", {one.name: one.read_bytes() for one in kept.iterdir()} == before, os.listdir(kept))
     replies["Snapshot"] = api.SnapshotResponse(blob=good).SerializeToString()
-    check("a good snapshot replaces unconfirmed.db", synod("backup", kept)[0] == 0 and (kept / "unconfirmed.db").read_bytes() == good)
+    check.equal("a good snapshot that is not confirmed fails", synod("backup", kept)[0], 1)
+    check.equal("but is kept beside the other files", sorted(one.read_bytes() for one in kept.iterdir()), sorted([good, *before.values()]))
     server.stop(0)
 
 
@@ -116,7 +117,7 @@ def wrong_clock(check, synod, folder):
     dated.mkdir()
     names = [f"synod-{year}0101T000000Z.db" for year in (1970, 2001, 2998, 2999)]
     for name in names:
-        (dated / name).touch()
+        synod("snapshot", "save", dated / name)
     status, out, said = synod("backup", dated, "--keep", "2")
     new = os.path.basename(out.decode().partition(":")[0])
     check.equal("later dates do not count towards --keep", sorted(os.listdir(dated)), [names[1], new, *names[2:]])
@@ -129,7 +130,7 @@ def lost_data(run, check, synod, folder):
     synod("snapshot", "save", full := kept / "synod-20010101T000000Z.db")
     empty = run.cluster(1, name="empty").start()
     status, _, said = Commands(run, empty.endpoints[0])("backup", kept, "--keep", "1")
-    check("a backup of a wiped cluster does not replace a full one", status == 0 and full.exists() and "lost its data" in said, said)
+    check("a backup of a wiped cluster does not replace a full one", status == 0 and full.exists() and "a former" in said, said)
     empty.stop()
 
 

@@ -206,10 +206,13 @@ def partition(run, check):
     folder, file = pathlib.Path(run.folder, "rotated"), pathlib.Path(run.folder, "single.db")
     newest = b"written during the partition"
 
-    def synod(members, *words):
+    def synod(members, *words, code=0):
         endpoints = ",".join(member.endpoint for member in members)
-        return subprocess.run([run.binary, *words, "--endpoints", endpoints, "--timeout", "3s"], env=run.environment(),
-                              capture_output=True, text=True, timeout=120, check=True)
+        done = subprocess.run([run.binary, *words, "--endpoints", endpoints, "--timeout", "3s"], env=run.environment(),
+                              capture_output=True, text=True, timeout=120, check=False)
+        if done.returncode != code:
+            raise cluster.Failure(f"expected exit code {code}: {done}")
+        return done
 
     def backups():
         """Whether each file has the newest write."""
@@ -227,19 +230,21 @@ def partition(run, check):
     good = backups()
     check("and so does backup", list(good.values()) == [True] and not done.stderr, f"{good} {done.stderr}")
 
-    done = synod([stale], "snapshot", "save", file)
-    check("snapshot save warns if there is no other", newest not in file.read_bytes() and "out of date" in done.stderr, done.stderr)
+    separate = pathlib.Path(f"{file}.unconfirmed")
+    done = synod([stale], "snapshot", "save", file, code=1)
+    check("if there is no other, snapshot save keeps the file, and names a separate one",
+          newest in file.read_bytes() and newest not in separate.read_bytes() and str(separate) in done.stderr, done.stderr)
     majority[0].kill()
     majority[1].kill()
-    done = synod(made.members, "backup", "--keep", "1", folder)
+    done = synod(made.members, "backup", "--keep", "1", folder, code=1)
     check.equal("without a quorum, backup deletes nothing", backups(), {**good, "unconfirmed.db": False})
     check("and names the separate file", "unconfirmed.db" in done.stdout and "out of date" in done.stderr, done.stdout + done.stderr)
     made.stop()
 
     etcd = run.cluster(2, name="etcd-pair", server=[shutil.which("etcd")]).start()
     etcd.members[1].kill()
-    done = synod(etcd.members[:1], "snapshot", "save", file)
-    check("the same warning is given for etcd", "out of date" in done.stderr, done.stderr)
+    done = synod(etcd.members[:1], "snapshot", "save", file, code=1)
+    check("the same holds for etcd", "out of date" in done.stderr and newest in file.read_bytes(), done.stderr)
     etcd.stop()
 
 

@@ -123,9 +123,12 @@ class Scene:
             self.browser.screenshot(f"{self.run.folder}/{self.name}.png")
             pathlib.Path(self.run.folder, f"{self.name}.txt").write_text(self.synod("status")[1])
 
-    def save(self, member):
-        code, output = self.synod("snapshot", "save", f"{self.made.folder}/{member.name}.db", members=[member])
-        self.check(f"{self.name}: a backup can be saved through {member.name}", code == 0, output)
+    def save(self, member, confirmed=True):
+        """Returns the content of the backup."""
+        path = f"{self.made.folder}/{member.name}.db"
+        code, output = self.synod("snapshot", "save", path, members=[member])
+        self.check(f"{self.name}: a backup can be saved through {member.name}", code == (0 if confirmed else 1), output)
+        return pathlib.Path(path if confirmed else f"{path}.unconfirmed").read_bytes()
 
     def backups_skip(self, diverged, healthy, wrong):
         """Only the diverged member's data contains the bytes `wrong`."""
@@ -134,7 +137,8 @@ class Scene:
         self.check("snapshot save skips a diverged member",
                    code == 0 and wrong not in file.read_bytes() and "warning" not in output, output)
         code, output = self.synod("snapshot", "save", str(file), members=[diverged])
-        self.check("and warns if there is no other", code == 0 and wrong in file.read_bytes() and "has diverged" in output, output)
+        self.check("and uses another name if there is no other member", code == 1 and "has diverged" in output and
+                   [wrong in one.read_bytes() for one in (file, pathlib.Path(f"{file}.unconfirmed"))] == [False, True], output)
         code, output = self.synod("snapshot", "save", str(file), members=[diverged, diverged])
         self.check("several endpoints never give its data", code == 1 and "only diverged members" in output, output)
         for members, expected in ([diverged, healthy], 0), ([diverged], 1):
@@ -234,7 +238,7 @@ def altered_value(scene):
         m2.start()
         scene.wait_for(headline)
         scene.stays_reported(headline)
-    scene.save(m2)
+    scene.save(m2, confirmed=False)
     scene.replace(m2)
     scene.check.equal("m2 serves the right value again", local_value(m2, b"balance"), b"one hundred")
 
@@ -272,8 +276,7 @@ def old_image(scene):
     m2.start()
     scene.wait_for(headline)
     scene.check("m2 stays stopped after a restart", not m2.healthy() and "writes that the cluster has lost" in m2.log_tail(20))
-    scene.save(m2)
-    scene.check("the backup has the lost writes", b"a19" in pathlib.Path(scene.made.folder, "m2.db").read_bytes())
+    scene.check("the backup has the lost writes", b"a19" in scene.save(m2, confirmed=False))
     scene.backups_skip(m2, m1, b"a lost write")
     scene.replace(m2)
     scene.check.equal("the majority's history continues", local_value(m2, b"k"), b"old")

@@ -136,7 +136,7 @@ static const char *write_backup(struct backup *backup, int fd, uint64_t *ret_siz
 static enum exit_code write_file(struct machine *machine, int fd, const char *path,
                                  uint64_t *ret_size)
 {
-    struct backup *backup = backup_begin(machine, machine_term(machine), mem_system());
+    struct backup *backup = backup_begin(machine, machine_term(machine), 0, mem_system());
     const char *failure =
         backup != NULL ? write_backup(backup, fd, ret_size) : "OpenSSL has no SHA-256";
     backup_end(backup);

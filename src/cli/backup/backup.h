@@ -31,13 +31,19 @@ const char *output_open_file(struct save_output *output, const char *path);
 const char *output_open(struct save_output *output, const char *argument);
 const char *output_sync(struct save_output *output);
 /* Gives a synced file its name, durably. Does nothing for a stream. */
-const char *output_publish(struct save_output *output, const char *path);
+const char *output_publish(struct save_output *output);
 /* Deletes a file that was not published. */
 void output_close(struct save_output *output);
 /* Makes a file's new name durable. On failure errno gives the cause. */
 bool sync_parent(const char *path);
 
 /* save.c */
+#define UNCONFIRMED                                                                                \
+    "unconfirmed" /* in the name of a file that must not pass for the newest backup */
+#define SAVE_EXIT_HELP                                                                             \
+    "Exit codes: 0 success, 1 failed, or no quorum confirmed the data, 2 usage error,\n"           \
+    "4 cannot connect, 5 timed out.\n"
+
 struct saved {
     uint64_t size;
     bool current;      /* it has every write that was acknowledged before the command */
@@ -54,28 +60,30 @@ enum exit_code snapshot_save(struct session *session, const struct options *opti
 /* Tells the members of a file that is published, if it is current. It waits for at most 1 s, and
  * ignores failures. */
 void snapshot_report(struct session *session, const struct saved *saved);
-void warn_unconfirmed(const char *name);
+/* Explains a snapshot that is not current, and has been published or written. */
+enum exit_code report_unconfirmed(const struct options *options, const struct save_output *output);
 /* Prints the problem with a file, unless it is NULL. */
 enum exit_code report_problem(const struct options *options, const char *name, const char *problem);
+
+/* origin.c */
+struct origin {
+    uint64_t lineage; /* of the cluster; 0: unknown, as for etcd, release 0.7 and exports */
+    uint64_t slot;
+    uint64_t size; /* 0: the file is unreadable, or is no backup */
+};
+
+/* It reads only a few pages. */
+struct origin origin_of(const char *path);
+/* Publishes a file as `stem` and `extension`. If that would replace data that the file may lack, it
+ * puts 16 hexadecimal digits between them. Sets the output's `name` and `path`. */
+const char *publish_beside(struct save_output *output, const char *stem, const char *extension);
 
 /* series.c: the files of `synod backup`. Several clusters may share their directory. */
 #define SERIES_NAME_SIZE (sizeof "synod-20261221T202845Z-0123456789abcdef.db")
 
-/* The members that a backup lists. */
-struct origin {
-    bool unreadable;
-    uint64_t ids[2 * MEMBERS_MAX];
-    uint32_t count; /* 0: unknown */
-};
-
-struct origin origin_of(const char *path);
-/* Writes the name for a new backup: `stem` and ".db", with a member's ID between them if another
- * cluster's file has that name. */
-void series_name(const char *directory, const char *stem, const struct origin *origin,
-                 char ret_name[SERIES_NAME_SIZE]);
-/* Deletes the cluster's old backups, but for `name` and the `keep` - 1 before it. */
-void series_prune(const char *directory, const char *name, int64_t keep,
-                  const struct origin *origin, const struct restored *newest);
+/* Deletes the cluster's old backups, but for `name` and the `keep` - 1 before it. `revision` is
+ * that of the file `name`. */
+void series_prune(const char *directory, const char *name, int64_t keep, int64_t revision);
 
 /* unwrap.c. If the file with these bytes comes from `consul snapshot save`, points `bytes` at the
  * backup in it. Returns NULL, or what is wrong. The caller frees `*ret_memory` if it was set. */

@@ -8,7 +8,6 @@
 
 #define LOCK_WAIT_MS 2000
 #define STEM_FORMAT "synod-%Y%m%dT%H%M%SZ"
-#define UNCONFIRMED "unconfirmed" /* must not pass for the newest backup */
 
 static const struct option flags[] = {
     {"every", OPTION_DURATION, .group = "Backups", .preset = "0", .maximum = SECOND * 86400 * 366,
@@ -26,11 +25,12 @@ static const struct options_spec spec = {
         "Each backup is verified by reading it back and restoring it in memory. If a backup "
         "fails,\n"
         "the command reports it, keeps the older files, and tries again after the next interval.\n"
-        "If no endpoint has a quorum, it writes DIR/" UNCONFIRMED ".db, and deletes nothing.\n"
-        "It keeps the backups of another cluster, which it recognizes by its member IDs.\n"
+        "If no endpoint has a quorum, it writes DIR/" UNCONFIRMED
+        ".db, deletes nothing, and fails.\n"
+        "It deletes only backups that this cluster has written.\n"
         "The files have the format of synod snapshot save. Restore them with synod snapshot "
         "restore\n"
-        "or with etcd's tools.\n" SESSION_EXIT_HELP,
+        "or with etcd's tools.\n" SAVE_EXIT_HELP,
     .examples = "  synod backup --every 1h --keep 24 /backup\n"
                 "  synod backup /backup --endpoints 10.0.0.2:2379,10.0.0.3:2379\n",
     .arguments_min = 1,
@@ -70,27 +70,23 @@ static void print_contents(const struct restored *found)
 
 struct made {
     char stem[SERIES_NAME_SIZE];
-    char name[SERIES_NAME_SIZE];
-    char path[PATH_MAX];
+    struct save_output output;
     struct saved saved;
     struct restored found;
-    struct origin origin;
 };
 
 /* The backup of another cluster may be choosing its name too. A file system without locks is no
  * reason to fail, and neither is a lasting lock, as in `flock DIR synod backup DIR`. */
-static const char *publish(struct save_output *output, const char *directory, struct made *made)
+static const char *publish(const char *directory, struct made *made)
 {
+    char stem[PATH_MAX];
+    snprintf(stem, sizeof stem, "%s/%s", directory, made->saved.current ? made->stem : UNCONFIRMED);
     int lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     for (unsigned waited_ms = 0;
          waited_ms < LOCK_WAIT_MS && flock(lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
          waited_ms += 10)
         uv_sleep(10);
-    made->origin = origin_of(output->partial);
-    series_name(directory, made->saved.current ? made->stem : UNCONFIRMED, &made->origin,
-                made->name);
-    snprintf(made->path, sizeof made->path, "%s/%s", directory, made->name);
-    const char *problem = output_publish(output, made->path);
+    const char *problem = publish_beside(&made->output, stem, ".db");
     if (lock >= 0)
         close(lock);
     return problem;
@@ -101,23 +97,25 @@ static enum exit_code save(struct session *session, const struct options *option
                            struct made *made)
 {
     const char *directory = options->arguments[0];
-    struct save_output output;
-    snprintf(made->path, sizeof made->path, "%s/%s.db", directory, made->stem);
-    const char *problem = output_open_file(&output, made->path);
+    struct save_output *output = &made->output;
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/%s.db", directory, made->stem);
+    const char *problem = output_open_file(output, path);
     if (problem == output_busy) {
-        snprintf(made->path, sizeof made->path, "%s/%s-%08" PRIx32 ".db", directory, made->stem,
+        snprintf(path, sizeof path, "%s/%s-%08" PRIx32 ".db", directory, made->stem,
                  (uint32_t)(uv_hrtime() ^ (uint64_t)getpid()));
-        problem = output_open_file(&output, made->path);
+        problem = output_open_file(output, path);
     }
-    enum exit_code code = report_problem(options, made->path, problem);
+    enum exit_code code = report_problem(options, path, problem);
     if (code != EXIT_CODE_OK)
         return code;
-    code = snapshot_save(session, options, false, &output, &made->saved);
-    if (code == EXIT_CODE_OK && !restorable(output.partial, &made->found))
+    output->name = output->path;
+    code = snapshot_save(session, options, false, output, &made->saved);
+    if (code == EXIT_CODE_OK && !restorable(output->partial, &made->found))
         code = EXIT_CODE_FAILED;
     if (code == EXIT_CODE_OK)
-        code = report_problem(options, made->path, publish(&output, directory, made));
-    output_close(&output);
+        code = report_problem(options, output->path, publish(directory, made));
+    output_close(output);
     return code;
 }
 
@@ -134,16 +132,16 @@ static enum exit_code make_in(struct session *session, const struct options *opt
     enum exit_code code = save(session, options, &made);
     if (code != EXIT_CODE_OK)
         return code;
-    if (!made.saved.current)
-        warn_unconfirmed(made.path);
-    print_safely(stdout, "%s: %s, revision %" PRId64, made.path, format_size(made.saved.size).text,
+    const char *path = made.output.path;
+    print_safely(stdout, "%s: %s, revision %" PRId64, path, format_size(made.saved.size).text,
                  made.found.revision);
     print_contents(&made.found);
     putchar('\n');
     fflush(stdout);
-    if (made.saved.current)
-        series_prune(directory, made.name, options_number(options, "keep"), &made.origin,
-                     &made.found);
+    if (!made.saved.current)
+        return report_unconfirmed(options, &made.output);
+    series_prune(directory, strrchr(path, '/') + 1, options_number(options, "keep"),
+                 made.found.revision);
     snapshot_report(session, &made.saved);
     return EXIT_CODE_OK;
 }

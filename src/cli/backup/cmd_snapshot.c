@@ -46,8 +46,9 @@ static const struct options_spec spec = {
         "Synod's\n"
         "snapshots. Synod can restore etcd's, and the file member/snap/db of a stopped etcd.\n"
         "  save     downloads a snapshot from the first endpoint that has a quorum. If none has,\n"
-        "           it saves one member's data with a warning. It skips a diverged member, unless\n"
-        "           that is the only endpoint. --timeout limits the time without progress.\n"
+        "           it keeps FILE, saves one member's data as FILE." UNCONFIRMED ", and fails.\n"
+        "           It skips a diverged member, unless that is the only endpoint.\n"
+        "           --timeout limits the time without progress.\n"
         "           It checks the checksum. If FILE is -, it writes to standard output.\n"
         "  status   prints the snapshot's revision, size and hash.\n"
         "  verify   restores the snapshot in memory, to check it.\n"
@@ -59,10 +60,10 @@ static const struct options_spec spec = {
         "--mark-compacted. Add another\n"
         "           1000000000 for each restore since the snapshot was taken.\n"
         "           For a cluster from synod init, use synod apply --ssh --restore "
-        "instead.\n" SESSION_EXIT_HELP,
+        "instead.\n" SAVE_EXIT_HELP,
     .examples = "  synod snapshot save backup.db\n"
                 "  synod snapshot save /backup/$(date +%F).db --endpoints 10.0.0.2:2379\n"
-                "  kubectl exec synod-0 -- synod snapshot save - >backup.db\n"
+                "  kubectl exec synod-0 -- synod snapshot save - >new.db && mv new.db backup.db\n"
                 "  synod snapshot status backup.db\n"
                 "  synod snapshot restore backup.db --data-dir /var/lib/synod\n",
     .arguments_min = 2,
@@ -73,17 +74,29 @@ static const struct options_spec spec = {
 /* --- Saving ----------------------------------------------------------------------------------- */
 
 static void print_saved(const struct options *options, const struct save_output *output,
-                        uint64_t size)
+                        const struct saved *saved)
 {
     if (options_bool(options, "json")) {
         struct json json = json_begin();
         json_text(&json, "file", output->name);
-        json_u64(&json, "size", size);
+        json_u64(&json, "size", saved->size);
+        json_bool(&json, "confirmed", saved->current);
         json_end(&json);
     } else {
-        print_safely(output->is_stdout ? stderr : stdout, "%s %s to %s\n", format_size(size).text,
-                     output->path[0] != '\0' ? "saved" : "written", output->name);
+        print_safely(output->is_stdout ? stderr : stdout, "%s %s to %s\n",
+                     format_size(saved->size).text, output->path[0] != '\0' ? "saved" : "written",
+                     output->name);
     }
+}
+
+/* Data that no quorum has confirmed must not replace a good file, or pass for one. */
+static const char *publish(struct save_output *output, const struct saved *saved)
+{
+    char stem[PATH_MAX + sizeof UNCONFIRMED];
+    if (saved->current || output->path[0] == '\0')
+        return output_publish(output);
+    snprintf(stem, sizeof stem, "%s." UNCONFIRMED, output->path);
+    return publish_beside(output, stem, "");
 }
 
 static enum exit_code save(const struct options *options)
@@ -103,8 +116,10 @@ static enum exit_code save(const struct options *options)
             : session_open(&session, options);
     if (code == EXIT_CODE_OK) {
         code = snapshot_save(&session, options, true, &output, &saved);
-        if (code == EXIT_CODE_OK)
-            code = report_problem(options, output.name, output_publish(&output, output.path));
+        if (code == EXIT_CODE_OK) {
+            problem = publish(&output, &saved);
+            code = report_problem(options, output.name, problem);
+        }
         if (code == EXIT_CODE_OK && output.path[0] != '\0') /* a stream may never be stored */
             snapshot_report(&session, &saved);
         session_release(&session);
@@ -112,10 +127,8 @@ static enum exit_code save(const struct options *options)
     output_close(&output);
     if (code != EXIT_CODE_OK)
         return code;
-    if (!saved.current)
-        warn_unconfirmed(output.is_stdout ? "the snapshot" : output.name);
-    print_saved(options, &output, saved.size);
-    return EXIT_CODE_OK;
+    print_saved(options, &output, &saved);
+    return saved.current ? EXIT_CODE_OK : report_unconfirmed(options, &output);
 }
 
 /* --- Files ------------------------------------------------------------------------------------*/

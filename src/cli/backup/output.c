@@ -117,8 +117,9 @@ bool sync_parent(const char *path)
     return synced;
 }
 
-const char *output_publish(struct save_output *output, const char *path)
+const char *output_publish(struct save_output *output)
 {
+    const char *path = output->path;
     struct stat entry;
     if (output->partial[0] == '\0')
         return NULL;

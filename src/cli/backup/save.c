@@ -160,12 +160,15 @@ enum exit_code report_problem(const struct options *options, const char *name, c
     return EXIT_CODE_FAILED;
 }
 
-void warn_unconfirmed(const char *name)
+enum exit_code report_unconfirmed(const struct options *options, const struct save_output *output)
 {
-    print_safely(stderr,
-                 "warning: %s may be out of date, because no quorum confirmed its data; check "
-                 "synod status\n",
-                 name);
+    print_safely(
+        stderr,
+        "synod %s: no quorum confirmed the data, so it may be out of date. It was written "
+        "to %s. For a current backup, check `synod status`, and try again with all members "
+        "in --endpoints\n",
+        options->spec->command, output->name);
+    return EXIT_CODE_FAILED;
 }
 
 enum exit_code snapshot_save(struct session *session, const struct options *options,

@@ -26,6 +26,7 @@ struct backup {
     struct mem *mem;
     struct machine *machine; /* only during backup_begin */
     uint64_t term;
+    uint64_t lineage;
     EVP_MD_CTX *sum;
     uint64_t size; /* of the file without its checksum, once it is counted */
     struct store_saver *saver;
@@ -118,6 +119,8 @@ static void member_pairs(struct backup *backup, struct pairs *pairs)
 {
     uint32_t count;
     const struct command_member *members = machine_members(backup->machine, &count);
+    char lineage[17];
+    snprintf(lineage, sizeof lineage, "%016" PRIx64, backup->lineage);
     struct buffer json;
     buffer_init(&json, backup->mem, INT32_MAX);
     for (uint32_t i = 0; i < count; i++) {
@@ -130,6 +133,8 @@ static void member_pairs(struct backup *backup, struct pairs *pairs)
         json_urls(&out, "peerURLs", members[i].peer_urls, members[i].peer_urls_count);
         json_str(&out, "name", members[i].name);
         json_urls(&out, "clientURLs", members[i].client_urls, members[i].client_urls_count);
+        if (backup->lineage != 0)
+            json_str(&out, DATABASE_LINEAGE, bytes_text(lineage));
         json_object_end(&out);
         pairs_add(pairs, bytes_text(id), buffer_bytes(&json));
     }
@@ -390,7 +395,8 @@ static enum backup_state build_piece(struct backup *backup, struct buffer *out)
     return BACKUP_MORE;
 }
 
-struct backup *backup_begin(struct machine *machine, uint64_t term, struct mem *mem)
+struct backup *backup_begin(struct machine *machine, uint64_t term, uint64_t lineage,
+                            struct mem *mem)
 {
     EVP_MD_CTX *sum = EVP_MD_CTX_new();
     if (sum == NULL || EVP_DigestInit_ex(sum, EVP_sha256(), NULL) != 1) {
@@ -398,7 +404,8 @@ struct backup *backup_begin(struct machine *machine, uint64_t term, struct mem *
         return NULL;
     }
     struct backup *backup = mem_alloc(mem, sizeof *backup);
-    *backup = (struct backup){.mem = mem, .machine = machine, .term = term, .sum = sum};
+    *backup = (struct backup){
+        .mem = mem, .machine = machine, .term = term, .lineage = lineage, .sum = sum};
     backup->saver = store_save_backup(machine_store(machine));
     buffer_init(&backup->small, mem, UINT32_MAX);
     buffer_init(&backup->unwritten, mem, UINT32_MAX);

@@ -13,9 +13,10 @@ enum backup_state {
     BACKUP_CANCELLED, /* by store_cancel_backups */
 };
 
-/* The backup has the machine's current state, even if entries are applied meanwhile. NULL: OpenSSL
- * has no SHA-256. */
-struct backup *backup_begin(struct machine *machine, uint64_t term, struct mem *mem);
+/* The backup has the machine's current state, even if entries are applied meanwhile. `lineage` is
+ * that of replica_lineage, or 0 for none. NULL: OpenSSL has no SHA-256. */
+struct backup *backup_begin(struct machine *machine, uint64_t term, uint64_t lineage,
+                            struct mem *mem);
 /* Replaces the content of `piece`, which must be the same buffer in each call, with about 128 KiB
  * of the file. It stays empty while a similar amount of preparatory work is done. */
 enum backup_state backup_next(struct backup *backup, struct buffer *piece);

@@ -11,6 +11,9 @@
 #define REVISION_SIZE 17u
 /* The bucket for Synod's own data, which etcd ignores. */
 #define DATABASE_EXTRAS "synod"
+/* The field of each member's record that has the cluster's lineage, in hexadecimal. etcd's restore
+ * drops these records, so the new cluster's backups do not inherit it. */
+#define DATABASE_LINEAGE "synodLineage"
 
 struct database {
     struct bolt_file file;

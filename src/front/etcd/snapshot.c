@@ -5,6 +5,7 @@
 #include "front/etcd/backup.h"
 #include "front/etcd/download.h"
 #include "front/etcd/handler.h"
+#include "replica/feed.h"
 
 #define SNAPSHOTS_MAX 4U
 #define STALL_CHECK_MS 1000
@@ -102,7 +103,8 @@ void backup_stream_begin(struct backup_stream *download, struct call *call,
     buffer_init(&download->piece, front->mem, INT32_MAX);
     struct replica_status status;
     replica_status(front->replica, &status);
-    download->backup = backup_begin(front_machine(front), status.term, front->mem);
+    download->backup = backup_begin(front_machine(front), status.term,
+                                    replica_lineage(front->replica), front->mem);
     if (download->backup == NULL)
         call_fail_text(call, GRPC_INTERNAL, "no SHA-256");
     call_wake(call);

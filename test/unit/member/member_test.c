@@ -291,7 +291,7 @@ static void save_with_root(struct buffer *file)
     assert_int_equal(machine_take_users(machine, &users), STATUS_OK);
     users_release(&users);
     buffer_init(&piece, mem_system(), INT32_MAX);
-    struct backup *backup = backup_begin(machine, 1, mem_system());
+    struct backup *backup = backup_begin(machine, 1, 0, mem_system());
     for (enum backup_state state = BACKUP_MORE; state == BACKUP_MORE;) {
         state = backup_next(backup, &piece);
         buffer_append(file, buffer_bytes(&piece));

@@ -1,0 +1,20 @@
+/* The ID that tells a cluster from others with the same settings. Every member learns the initial
+ * disks by its first handshake, and keeps them after the initial members have left. */
+#include "replica/feed.h"
+#include "replica/recovery/state.h"
+
+/* Random disk IDs are odd. A cluster from the first release has only placeholders, so there each
+ * member stands for itself. */
+uint64_t replica_lineage(const struct replica *r)
+{
+    const struct identity *identity = r->config.identity;
+    uint64_t lineage = identity->generation;
+    bool random = false;
+    for (uint32_t i = 0; i < identity->initial_members; i++) {
+        lineage = hash_fold(lineage, r->metadata->disks[i]);
+        random |= r->metadata->disks[i] % 2 == 1;
+    }
+    if (!random)
+        lineage = hash_fold(lineage, identity->disk);
+    return lineage | 1;
+}
