@@ -124,7 +124,7 @@ def preview_and_apply(undo):
     undo.api.must("/v3/kv/put", key=b"a/leased", lease="7")
     revision = undo.revision()
     command = undo.preview(f"synod undo a/ --as-of {then}", "restore  a/gone", "a/\\x1b[2J", "- port: \\x1b\n           + port: 80\n",
-                           "2 to restore, 1 to change back, 1 new and kept, 2 skipped, 1 already", "had a lease", "cannot recognise locks")
+                           "2 to restore, 1 to change back, 1 new and kept, 2 skipped, 1 already", "had a lease")
     undo.check.equal("a preview writes nothing", undo.revision(), revision)
     undo.shell(f"unset SYNOD_ENDPOINTS; {command}", 0, "2 restored, 1 changed back")
     undo.shell(command, 0, "4 already the same")
@@ -142,10 +142,45 @@ def quoting_and_matching(undo):
         undo.delete(prefix)
         undo.shell(undo.preview(f"synod undo --revision {revision} --limit 1 --match '*/shop/*' --match '*/shop' -- {word}", "1 more"))
         undo.holds("only matching keys are restored", prefix, {prefix + "maps/shop/a": "v", prefix + "spaces/shop": "v"})
-    revision = undo.write({"/registry/leases/x": "1"})
+    revision = undo.write({"/registry/pods/x": "1"})
     undo.delete("/registry/")
     undo.shell(undo.preview(f"unset SYNOD_ENDPOINTS; ETCDCTL_ENDPOINTS='ftp://x, {undo.member.endpoint}' "
-                            f"synod undo /registry/ --revision {revision}", "include /registry/leases/"), 0, "1 restored")
+                            f"synod undo /registry/ --revision {revision}"), 0, "1 restored")
+
+
+def elections(undo):
+    lease = "k8s\0\n\x1f\n\x16coordination.k8s.io/v1\x12\x05Lease\x12"
+    config_map = "k8s\0\n\x0f\n\x02v1\x12\x09ConfigMap\x12"
+    annotation = "control-plane.alpha.kubernetes.io/leader"
+    elected = {"/registry/leases/system/scheduler": lease, "/registry/leases/shop/encrypted": "k8s:enc:aescbc:v1:",
+               "/kubernetes.io/leases/shop/a": lease, "/registry/configmaps/shop/lock": f"{config_map}\n\x28{annotation}\x12",
+               "/json/leases/shop/a": '{"kind":"Lease","apiVersion":"coordination.k8s.io/v1",'}
+    plain = {"/registry/configmaps/leases/a": config_map, "/registry/configmaps/shop/manual": f"{config_map} see {annotation}",
+             "/cars/leases/1": "", "/registry/leases-old": ""}
+
+    def won_by(name, keys):
+        return {key: value + name for key, value in keys.items()}
+    undo.delete("/")
+    revision = undo.write(won_by("ann", {**elected, **plain, "/registry/leases/shop/ended": lease}))
+    wanted = won_by("bob", {**elected, **plain, "/registry/leases/shop/new": lease})
+    undo.write({**wanted, "/registry/leases/shop/ended": None})
+    apply = f"--revision {revision} --delete-new --apply"
+    undo.shell(f"synod undo / {apply}", 0, "4 changed back, 7 skipped", "it is a Kubernetes Lease")
+    for selection in ("/registry/", "/registry/leases", "/registry/ --match '/registry/leases/*'", "'' --all-keys --match '/*'"):
+        undo.shell(f"synod undo {selection} {apply}", 0, "skipped")
+    wanted.update(won_by("ann", plain))
+    undo.holds("no election goes back to its former winner", "/", wanted)
+    for prefix in ("/registry/leases/", "/kubernetes.io/leases/shop/", "/json/leases/shop/a", "/registry/configmaps/shop/lock"):
+        undo.shell(f"synod undo {prefix} {apply}")
+    undo.holds("unless the prefix names it", "/", won_by("ann", {**elected, **plain, "/registry/leases/shop/ended": lease}))
+
+    leader = undo.api.must("/v3/election/campaign", name=b"vote/e", value=b"ann")["leader"]
+    undo.api.must("/v3/lock/lock", name=b"vote/l")
+    revision = undo.revision()
+    undo.delete("vote/")
+    successor = undo.api.must("/v3/election/campaign", name=b"vote/e", value=b"bob")["leader"]
+    undo.shell(f"synod undo vote/ --revision {revision} --delete-new --apply", 0, "Keys: 3 skipped", raw(leader["key"]).decode())
+    undo.holds("nor does one of etcd's elections or locks", "vote/", {raw(successor["key"]).decode(): "bob"})
 
 
 def conflicts(undo):
@@ -364,7 +399,7 @@ def consul(undo):
 def test(run):
     check = cluster.Checks()
     small = Undo(run, check, "--max-txn-ops", "10", "--max-request-bytes", "20000")
-    for part in (usage, preview_and_apply, quoting_and_matching, conflicts, races, limits_and_permissions):
+    for part in (usage, preview_and_apply, quoting_and_matching, elections, conflicts, races, limits_and_permissions):
         part(small)
     large = Undo(run, check, name="large")
     from_archive(large, small)

@@ -36,6 +36,8 @@ static void decide(const struct undo *undo, struct key_change *change)
 {
     const struct key_state *now = &change->now;
     change->reason = change->then.lock != NULL ? change->then.lock : now->lock;
+    if (change->reason == NULL)
+        change->reason = undo_election_reason(undo, change);
     if (change->reason != NULL) {
         change->action = UNDO_SKIP;
     } else if (!change->then.exists && !undo->delete_new) {

@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define KUBERNETES_LEASES "/registry/leases/"
 #define PROGRESS_NS (200 * MILLISECOND)
 
 static const struct {
@@ -189,29 +188,12 @@ void undo_report_change(struct undo *undo, const struct key_change *change)
 {
     struct undo_report *report = &undo->report;
     report->counts[change->action]++;
-    report->has_leases |= change->action <= UNDO_DELETE &&
-                          bytes_begin(change->now.key, bytes_text(KUBERNETES_LEASES));
     if (undo->session->json) {
         json_change(&report->json, change);
     } else if (report->counts[change->action] <= report->limit) {
         undo_clear_progress(undo);
         print_change(change);
     }
-}
-
-static void warn_of_locks(const struct undo *undo)
-{
-    bool in_range = undo->model == &undo_etcd && !options_given(undo->options, "match") &&
-                    bytes_begin(bytes_text(KUBERNETES_LEASES), bytes_text(undo->prefix));
-    fflush(stdout);
-    fputs("warning: undo cannot recognise locks in plain values, such as Kubernetes'\nLeases. An "
-          "old value can give a lock to its former holder.\n",
-          stderr);
-    if (undo->report.has_leases || in_range)
-        fputs(
-            "warning: the selected keys include " KUBERNETES_LEASES
-            ", where Kubernetes elects\nleaders. Use a longer prefix or --match to leave it out.\n",
-            stderr);
 }
 
 static void print_stop(const struct undo *undo)
@@ -285,8 +267,6 @@ void undo_report_end(struct undo *undo)
     } else {
         print_counts(undo);
     }
-    if (writes_of(undo) > 0)
-        warn_of_locks(undo);
     if (!undo->session->json && has_command)
         printf("\n%s, run:\n  %s\n",
                undo->apply ? "The undo is incomplete. To continue"

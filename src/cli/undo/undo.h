@@ -96,7 +96,6 @@ struct undo_plan {
 struct undo_report {
     uint64_t limit; /* of listed keys for each action */
     uint64_t counts[UNDO_ACTIONS];
-    bool has_leases;   /* a key under KUBERNETES_LEASES is written */
     bool history_lost; /* repeating the command cannot help */
     bool progress_shown;
     uint64_t progress_ns;
@@ -147,6 +146,9 @@ bool undo_same(const struct key_state *a, const struct key_state *b);
 void undo_conflict(struct key_change *change, const struct key_state *now);
 /* Reports every key that differs. With --apply, it plans all changes and then writes them. */
 void undo_compare(struct undo *undo);
+
+/* elections.c: why the key must be skipped although it has no lease; or NULL. */
+const char *undo_election_reason(const struct undo *undo, const struct key_change *change);
 
 /* revision.c: sets the source from --as-of or --revision. A failure is printed. */
 enum exit_code undo_find_revision(struct undo *undo);
