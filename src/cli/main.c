@@ -5,6 +5,7 @@
  */
 #include "cli/cli.h"
 #include "cli/exec.h"
+#include "cli/process_list.h"
 #include "cli/serve/stand_in.h"
 #include "cli/session/signals.h"
 #include "cli/top/top.h"
@@ -188,9 +189,9 @@ static int help(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
+    argv = cli_arguments = process_list_hide_secrets(argc, argv);
     signals_keep_fatal();
     cpu_detect();
-    cli_arguments = argv;
     if (serve_runs_as_etcd() && argc > 1 && is_etcd_proxy(argv[1])) {
         fprintf(stderr,
                 "etcd: this is Synod, which does not implement %s; use `synod proxy` instead "
