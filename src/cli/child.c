@@ -1,11 +1,13 @@
-/* Runs a child command under a guard process, which leads the command's session and kills it if
- * this process dies or the time limit passes. The guard is needed because the kernel notifies only
- * a direct child of its parent's death, and the command may be a shell with children of its own. */
+/* Runs a child command under a guard process, which kills it if this process dies or the time limit
+ * passes. The guard is needed because the kernel notifies only a direct child of its parent's
+ * death. It leads the command's session, and adopts its orphans, so it also finds the descendants
+ * that have left the session. This process sends its signals through the guard. */
 #include "cli/child.h"
 
+#include "cli/descendants.h"
+#include "cli/process_list.h"
 #include "terminal/terminal.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -21,6 +23,9 @@
 
 #define LIMIT_STEP_MS 2  /* smaller changes may come from rounding */
 #define CLOSED_MAX 65536 /* descriptors that are closed one by one, before Linux 5.9 */
+/* Requests to the guard. */
+#define SIGNAL_LIMIT SIGRTMIN /* carries the milliseconds */
+#define SIGNAL_KILL (SIGRTMIN + 1)
 
 struct launch {
     char *const *argv;
@@ -29,6 +34,14 @@ struct launch {
     int alarm_ms;
     pid_t parent;
     int report; /* a pipe: closed when the command runs, or it carries an errno */
+};
+
+struct guard {
+    pid_t parent;
+    pid_t command;  /* 0 once it has ended */
+    int status;     /* of the command */
+    bool signalled; /* a signal was forwarded, so its end is no normal exit */
+    bool kills;     /* the command must not run any longer */
 };
 
 static _Noreturn void report_failure(const struct launch *launch)
@@ -65,21 +78,6 @@ static int code_of(int status)
     return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
-/* timeout(1), and shells with job control, make process groups of their own in the session. */
-static void signal_session(pid_t session, int number)
-{
-    DIR *all = opendir("/proc");
-    for (struct dirent *at; all != NULL && (at = readdir(all)) != NULL;) {
-        pid_t pid = (pid_t)strtol(at->d_name, NULL, 10);
-        pid_t group = pid > 0 && getsid(pid) == session ? getpgid(pid) : 0;
-        if (group > 1 && group != session)
-            kill(number == SIGKILL ? -group : pid, number);
-    }
-    if (all != NULL)
-        closedir(all);
-    kill(-session, number);
-}
-
 static int64_t now_ms(void)
 {
     return (int64_t)(uv_hrtime() / 1000000);
@@ -95,14 +93,57 @@ static void alarm_set(long ms)
     setitimer(ITIMER_REAL, &(struct itimerval){.it_value = {ms / 1000, ms % 1000 * 1000}}, NULL);
 }
 
-/* Waits for a signal; false if child_limit has expired. */
-static bool guard_wait(const struct launch *launch, const sigset_t *all)
+static void guard_forward(struct guard *guard, int number)
+{
+    guard->signalled = true;
+    descendants_signal_session(getpid(), number);
+    kill(0, number);
+    if (guard->command != 0 && getsid(guard->command) != getpid()) /* as in `-- setsid PROGRAM` */
+        kill(guard->command, number);
+}
+
+static void guard_handle(struct guard *guard, const siginfo_t *info)
+{
+    int number = info->si_signo;
+    bool from_parent = info->si_pid == guard->parent;
+    if (number == SIGNAL_KILL || (number == SIGALRM && info->si_code == SI_KERNEL))
+        guard->kills = true;
+    else if (from_parent && number == SIGNAL_LIMIT)
+        alarm_set(info->si_value.sival_int);
+    else if (from_parent && number != SIGCONT)
+        guard_forward(guard, number);
+}
+
+/* Waits for a signal, and handles all that are pending. */
+static void guard_step(struct guard *guard, const sigset_t *all)
 {
     siginfo_t info;
-    int number = sigwaitinfo(all, &info);
-    if (number == SIGRTMIN && info.si_pid == launch->parent)
-        alarm_set(info.si_value.sival_int);
-    return number != SIGALRM || info.si_code != SI_KERNEL;
+    int status;
+    for (int number = sigwaitinfo(all, &info); number > 0 && !guard->kills;
+         number = sigtimedwait(all, &info, &(struct timespec){0}))
+        guard_handle(guard, &info);
+    guard->kills |= getppid() != guard->parent;
+    for (pid_t ended; (ended = waitpid(-1, &status, WNOHANG)) > 0;) {
+        if (ended == guard->command) {
+            guard->command = 0;
+            guard->status = status;
+        }
+    }
+}
+
+static _Noreturn void guard_run(struct guard *guard, const sigset_t *all)
+{
+    guard->kills = getppid() != guard->parent;
+    while (guard->command != 0 && !guard->kills)
+        guard_step(guard, all);
+    if (guard->command != 0) /* first, or a script would go on when its child dies */
+        kill(guard->command, SIGKILL);
+    descendants_signal_session(getpid(), SIGKILL);
+    if (guard->kills || guard->signalled || !WIFEXITED(guard->status))
+        descendants_kill_all();
+    if (guard->kills)
+        kill(0, SIGKILL); /* this needs no /proc, and ends the guard too */
+    _exit(code_of(guard->status));
 }
 
 /* musl has no closefrom. */
@@ -116,24 +157,21 @@ static void close_all(void)
         close(fd);
 }
 
-/* All signals are blocked: those for the group are meant for the command. */
+/* All signals are blocked: those for the group are meant for the command. The parent's death sends
+ * SIGCONT, because that also wakes a stopped guard. */
 static _Noreturn void become_guard(const struct launch *launch, const sigset_t *all)
 {
-    int status;
     alarm_set(launch->alarm_ms); /* which the command does not inherit */
     (void)signal(SIGCHLD, SIG_DFL);
-    pid_t command = setsid() < 0 || prctl(PR_SET_PDEATHSIG, SIGHUP) != 0 ? -1 : fork();
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1UL); /* an emulator may lack it */
+    process_list_rename("guard"); /* so that killing synod by name or pattern spares the guard */
+    pid_t command = setsid() < 0 || prctl(PR_SET_PDEATHSIG, SIGCONT) != 0 ? -1 : fork();
     if (command < 0)
         report_failure(launch);
     if (command == 0)
         become_command(launch);
-    (void)prctl(PR_SET_NAME, "guard"); /* so that killing synod by name spares the guard */
     close_all();
-    while (waitpid(command, &status, WNOHANG) != command) {
-        if (getppid() != launch->parent || !guard_wait(launch, all))
-            signal_session(getpid(), SIGKILL);
-    }
-    _exit(code_of(status));
+    guard_run(&(struct guard){.parent = launch->parent, .command = command}, all);
 }
 
 /* Returns an errno. */
@@ -187,7 +225,8 @@ bool child_running(struct child *child)
     if (waitid(P_PID, (id_t)child->group, &ended, WEXITED | WNOHANG | WNOWAIT) == 0 &&
         ended.si_pid == 0)
         return true;
-    child_signal(child, SIGKILL);
+    descendants_signal_session(child->group, SIGKILL); /* the guard may have been killed */
+    kill(-child->group, SIGKILL);
     waitpid(child->group, &status, 0);
     *child = (struct child){.code = code_of(status)};
     return false;
@@ -195,8 +234,10 @@ bool child_running(struct child *child)
 
 void child_signal(const struct child *child, int number)
 {
-    if (child->group != 0)
-        signal_session(child->group, number);
+    if (child->group == 0)
+        return;
+    kill(child->group, number == SIGKILL ? SIGNAL_KILL : number);
+    kill(child->group, SIGCONT);
 }
 
 void child_limit(struct child *child, int64_t ms)
@@ -205,5 +246,5 @@ void child_limit(struct child *child, int64_t ms)
     if (child->group == 0 || limit_ms <= child->limit_ms + LIMIT_STEP_MS)
         return;
     child->limit_ms = limit_ms;
-    (void)sigqueue(child->group, SIGRTMIN, (union sigval){.sival_int = alarm_of(ms)});
+    (void)sigqueue(child->group, SIGNAL_LIMIT, (union sigval){.sival_int = alarm_of(ms)});
 }

@@ -1,9 +1,8 @@
 /*
  * A child command that may run only while this process holds a lock or a job.
  *
- * It has its own session and process group, so a signal reaches all its descendants, unless they
- * start a new session. Invariant: the session outlives neither the command nor this process,
- * however they end.
+ * Invariant: all its descendants are killed if it is killed, if it ends after child_signal, or if
+ * this process dies. If it exits by itself, only those that have started a new session survive.
  */
 #ifndef SYNOD_CLI_CHILD_H
 #define SYNOD_CLI_CHILD_H
@@ -24,10 +23,10 @@ struct child { /* all zero: none runs */
  * returns false. */
 bool child_start(struct child *child, char *const *argv, const char *const *variables,
                  const struct bytes *input, int64_t ms);
-/* Does not block. Once it returns false, child->code is set and remaining descendants are
- * killed. */
+/* Does not block. Once it returns false, child->code is set. */
 bool child_running(struct child *child);
-/* Signals the command and its descendants; does nothing if none runs. */
+/* Signals the command and its session, or with SIGKILL all its descendants. Does not wait for that,
+ * and does nothing if none runs. */
 void child_signal(const struct child *child, int number);
 /* Kills the command in `ms` milliseconds, even if this process is stopped, unless called again.
  * Never shortens the limit, and is cheap unless it extends it. Does nothing if none runs. */

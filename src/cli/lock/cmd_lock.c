@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #define COMMAND_HELP                                                                               \
-    "COMMAND and its child processes are killed before the lease can expire, and\n"                \
+    "COMMAND and all its descendants are killed before the lease can expire, and\n"                \
     "immediately if the lock key is deleted or this process dies. A frozen machine cannot\n"       \
     "kill anything, so COMMAND also receives a fencing token in SYNOD_TOKEN, which\n"              \
     "increases with each holder. Pass it to the systems that COMMAND writes to.\n"                 \

@@ -1,0 +1,136 @@
+/* Scans all of /proc, because not every kernel has the files that list a process's children. */
+#include "cli/descendants.h"
+
+#include "base/base.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+#include <uv.h>
+
+#define PAUSE_MS_MAX 1024U /* between two scans; it doubles from 1 ms */
+#define DEPTH_MAX 1024U    /* of one scan; the next one reaches the orphans below */
+/* Fields of /proc/PID/stat, numbered as in proc(5). */
+#define FIELD_STATE 3
+#define FIELD_PARENT 4
+#define FIELD_START 22
+
+struct process {
+    pid_t parent;
+    uint64_t started; /* in clock ticks */
+};
+
+/* NULL if /proc is missing, or has the numbers of another PID namespace. */
+static DIR *processes_open(void)
+{
+    char self[24] = "";
+    if (readlink("/proc/self", self, sizeof self - 1) <= 0 || strtol(self, NULL, 10) != getpid())
+        return NULL;
+    return opendir("/proc");
+}
+
+/* At the end, closes the directory and returns 0. */
+static pid_t processes_next(DIR *all)
+{
+    if (all == NULL)
+        return 0;
+    for (struct dirent *at; (at = readdir(all)) != NULL;) {
+        pid_t pid = (pid_t)strtol(at->d_name, NULL, 10);
+        if (pid > 0)
+            return pid;
+    }
+    closedir(all);
+    return 0;
+}
+
+static bool process_read(pid_t pid, struct process *ret_process)
+{
+    char path[40];
+    char line[1024] = "";
+    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0)
+        return false;
+    ssize_t size = read(file, line, sizeof line - 1);
+    close(file);
+    const char *at = size > 0 ? strrchr(line, ')') : NULL; /* the name may contain anything */
+    *ret_process = (struct process){0};
+    for (int field = FIELD_STATE; at != NULL && field <= FIELD_START; field++) {
+        at = strchr(at + 1, ' ');
+        if (at != NULL && field == FIELD_PARENT)
+            ret_process->parent = (pid_t)strtol(at, NULL, 10);
+        if (at != NULL && field == FIELD_START)
+            ret_process->started = strtoull(at, NULL, 10);
+    }
+    return at != NULL;
+}
+
+/* A process that started before the ancestor ends the search, so most cost one read. */
+static bool descends_from(pid_t pid, pid_t ancestor, uint64_t ancestor_started)
+{
+    struct process process;
+    for (unsigned depth = 0; depth < DEPTH_MAX; depth++, pid = process.parent) {
+        if (!process_read(pid, &process) || process.started < ancestor_started)
+            return false;
+        if (process.parent == ancestor)
+            return true;
+    }
+    return false;
+}
+
+/* Takes its whole group along, which no concurrent fork escapes, unless that is the spared one. */
+static void kill_with_group(pid_t pid, pid_t spared_group)
+{
+    pid_t group = getpgid(pid);
+    kill(group > 1 && group != spared_group ? -group : pid, SIGKILL);
+}
+
+/* timeout(1), and shells with job control, make process groups of their own in the session. */
+void descendants_signal_session(pid_t session, int number)
+{
+    DIR *all = processes_open();
+    for (pid_t pid; (pid = processes_next(all)) != 0;) {
+        if (pid == session || getsid(pid) != session)
+            continue;
+        if (number == SIGKILL)
+            kill_with_group(pid, session);
+        else if (getpgid(pid) != session)
+            kill(pid, number);
+    }
+}
+
+/* True if a child is left. */
+static bool reap(void)
+{
+    pid_t ended;
+    while ((ended = waitpid(-1, NULL, WNOHANG | __WALL)) > 0)
+        continue;
+    return ended == 0;
+}
+
+/* A scan can miss a process whose parent exits meanwhile. Only the lack of children proves that no
+ * descendant is left. */
+void descendants_kill_all(void)
+{
+    pid_t self = getpid();
+    struct process own;
+    if (!process_read(self, &own))
+        return;
+    for (unsigned pause_ms = 1; pause_ms <= PAUSE_MS_MAX; pause_ms *= 2) {
+        DIR *all = processes_open();
+        bool found = false; /* /proc may hide a child */
+        for (pid_t pid; (pid = processes_next(all)) != 0;) {
+            if (!descends_from(pid, self, own.started))
+                continue;
+            found = true;
+            kill_with_group(pid, self);
+        }
+        if (!reap() || !found)
+            return;
+        uv_sleep(pause_ms);
+    }
+}
