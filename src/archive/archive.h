@@ -75,7 +75,8 @@ struct archive_chunk {
     struct archive_position end;
 };
 
-/* A replay from this base cannot reach the end of its history, because an object is missing. */
+/* A replay from this base cannot reach the end of its history, because an object is missing,
+ * or is known to be damaged. */
 struct archive_break {
     uint64_t base_id;
     uint64_t covered_ms; /* the newest time that it still reaches; 0: none */
@@ -171,6 +172,7 @@ struct archive_reader {
     const struct archive_history
         *history; /* the caller sets this and `next`, and zeroes the rest */
     uint64_t next;
+    bool paced; /* the caller may set this to turn read-ahead off */
     uint64_t next_slot;
     uint8_t hash[ARCHIVE_HASH_SIZE];
 };
@@ -184,6 +186,35 @@ bool archive_read_chunk(struct archive *archive, struct archive_reader *reader,
 bool archive_read_piece(struct archive *archive, const struct archive_history *history,
                         const struct archive_base *base, uint64_t index, struct bytes *ret_piece,
                         struct text *error);
+
+/* --- Rereading (reread.c) --------------------------------------------------------------------- */
+
+/* One reading of all objects that the newest state needs. It stays valid across archive_load. */
+struct archive_pass {
+    enum {
+        PASS_DONE,
+        PASS_MARKER,
+        PASS_HEADER,
+        PASS_PIECES,
+        PASS_CHUNKS,
+    } stage;
+    bool repaired; /* the last step has written the marker again */
+    struct archive_base base;
+    uint64_t piece; /* the next one */
+    struct archive_reader reader;
+    uint64_t last_chunk;
+};
+
+/* The history must have a base. */
+struct archive_pass archive_pass_begin(const struct archive_history *history);
+/* Reads the next object, and gives its stored size. After a failure the pass stays at that object.
+ */
+bool archive_pass_step(struct archive *archive, const struct archive_history *history,
+                       struct archive_pass *pass, uint64_t *ret_size, struct text *error);
+/* Until the next archive_load, leaves out the times that need the piece or chunk at which the pass
+ * has failed. Accepts a zeroed pass. */
+void archive_note_damage(struct archive *archive, struct archive_history *history,
+                         const struct archive_pass *failed);
 
 /* --- Writing ---------------------------------------------------------------------------------- */
 

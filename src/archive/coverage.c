@@ -114,6 +114,23 @@ static bool position_at(struct archive *archive, const struct archive_history *h
     return true;
 }
 
+/* Of two breaks of one base, the earlier counts. */
+static void add_break(struct archive_history *history, const struct archive_base *base,
+                      uint64_t covered_ms)
+{
+    for (uint32_t i = 0; i < history->breaks_count; i++) {
+        struct archive_break *known = &history->breaks[i];
+        if (known->base_id == base->id) {
+            known->covered_ms = min_u64(known->covered_ms, covered_ms);
+            return;
+        }
+    }
+    size_t size = history->breaks_count * sizeof *history->breaks;
+    history->breaks =
+        mem_resize(mem_system(), history->breaks, size, size + sizeof *history->breaks);
+    history->breaks[history->breaks_count++] = (struct archive_break){base->id, covered_ms};
+}
+
 bool coverage_find_holes(struct archive *archive, struct archive_history *history,
                          const struct chunk_list *list, struct text *error)
 {
@@ -140,13 +157,33 @@ bool coverage_find_holes(struct archive *archive, struct archive_history *histor
                 !position_at(archive, history, missing - 1, &reached, error))
                 return false;
         }
-        size_t size = history->breaks_count * sizeof *history->breaks;
-        history->breaks =
-            mem_resize(mem_system(), history->breaks, size, size + sizeof *history->breaks);
-        history->breaks[history->breaks_count++] =
-            (struct archive_break){base->id, reached.covered_ms};
+        add_break(history, base, reached.covered_ms);
     }
     return true;
+}
+
+/* A chunk is needed by the earlier bases too. A later base was stored after the damage. */
+void archive_note_damage(struct archive *archive, struct archive_history *history,
+                         const struct archive_pass *failed)
+{
+    char why[ARCHIVE_ERROR_SIZE];
+    struct text ignored = text_of(why, sizeof why);
+    const struct archive_base *bases = history->catalog.bases;
+    uint32_t index = 0;
+    while (index < history->catalog.bases_count && bases[index].id != failed->base.id)
+        index++;
+    if (failed->stage == PASS_DONE || index == history->catalog.bases_count)
+        return;
+    if (failed->stage == PASS_PIECES) {
+        add_break(history, &bases[index], 0);
+        return;
+    }
+    uint64_t chunk = failed->reader.next;
+    struct archive_position reached = {0};
+    if (chunk > bases[0].chunk)
+        (void)position_at(archive, history, chunk - 1, &reached, &ignored);
+    for (uint32_t i = 0; i <= index; i++)
+        add_break(history, &bases[i], chunk > bases[i].chunk ? reached.covered_ms : 0);
 }
 
 const struct archive_break *coverage_break(const struct archive_history *history,

@@ -85,7 +85,8 @@ bool archive_read_chunk(struct archive *archive, struct archive_reader *reader,
     struct stored_chunk stored;
     uint8_t hash[ARCHIVE_HASH_SIZE];
     uint64_t last = min_u64(reader->history->chunks, reader->next + BUCKET_AHEAD_MAX - 1);
-    for (uint64_t ahead = reader->next; reader->next_slot != 0 && ahead <= last; ahead++)
+    bool reads_ahead = reader->next_slot != 0 && !reader->paced;
+    for (uint64_t ahead = reader->next; reads_ahead && ahead <= last; ahead++)
         bucket_expect(archive->bucket,
                       object_name(CHUNK_NAME, reader->history->number, ahead).text);
     if (!read_chunk(archive, reader->history, reader->next, &stored, hash, error))
@@ -329,10 +330,8 @@ static struct archive_position position_after(struct archive_position at,
     return at;
 }
 
-/* Is this still the place where the history is? Its volume may have been unmounted, replaced or
- * reverted, and retention may have freed the numbers of a writer that has paused. */
-static bool is_in_place(struct archive *archive, const struct archive_history *history,
-                        struct text *error)
+bool history_is_in_place(struct archive *archive, const struct archive_history *history,
+                         struct text *error)
 {
     struct object_name newest = history->chunks > 0
                                     ? object_name(CHUNK_NAME, history->number, history->chunks)
@@ -347,14 +346,14 @@ static enum archive_result write_confirmed(struct archive *archive,
                                            struct bytes content, struct text *error)
 {
     uint8_t hash[ARCHIVE_HASH_SIZE];
-    if (!is_in_place(archive, history, error))
+    if (!history_is_in_place(archive, history, error))
         return ARCHIVE_FAILED;
     enum archive_result result = object_write(archive, name, history->id, content, error);
     if (result != ARCHIVE_OK)
         return result;
     archive_hash(buffer_bytes(&archive->stored), hash);
-    return is_in_place(archive, history, error) ? object_confirm(archive, name, hash, error)
-                                                : ARCHIVE_FAILED;
+    return history_is_in_place(archive, history, error) ? object_confirm(archive, name, hash, error)
+                                                        : ARCHIVE_FAILED;
 }
 
 /* False also if the bucket fails, which sets may_retry. */

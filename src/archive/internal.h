@@ -11,6 +11,7 @@
 struct archive {
     struct bucket *bucket;
     uint8_t key[ARCHIVE_KEY_SIZE]; /* zeros without encryption */
+    bool encrypted;
     bool may_retry;
     bool missing; /* see archive_is_missing */
     struct archive_history *histories;
@@ -59,9 +60,25 @@ bool object_read(struct archive *archive, const char *name, const uint8_t *id, s
 bool object_damaged(struct archive *archive, const char *name, const char *how, struct text *error);
 bool bucket_failed(struct archive *archive);
 
+enum marker_state {
+    MARKER_INTACT,
+    MARKER_MISSING,
+    MARKER_DIFFERENT,
+    MARKER_UNREADABLE, /* the bucket has failed */
+};
+
+/* Compares the marker with the one that archive_open has accepted. */
+enum marker_state marker_check(struct archive *archive, struct text *error);
+/* Writes that one again. */
+bool marker_restore(struct archive *archive, enum marker_state state, struct text *error);
+
 /* --- history.c -------------------------------------------------------------------------------- */
 
 void histories_release(struct archive *archive);
+/* Is this still the place where the history is? Its volume may have been unmounted, replaced or
+ * reverted, and retention may have freed the numbers of a writer that has paused. */
+bool history_is_in_place(struct archive *archive, const struct archive_history *history,
+                         struct text *error);
 /* The number of the history's newest chunk in the bucket, and at least history->chunks. */
 bool history_find_newest(struct archive *archive, const struct archive_history *history,
                          uint64_t *ret_number, struct text *error);

@@ -248,6 +248,29 @@ static bool check_marker(struct archive *archive, bool encrypted, struct text *e
                                       : "this archive is encrypted: pass its key with --key-file");
 }
 
+enum marker_state marker_check(struct archive *archive, struct text *error)
+{
+    enum bucket_result result = bucket_get(archive->bucket, MARKER_NAME, &archive->stored, error);
+    if (result == BUCKET_MISSING)
+        return MARKER_MISSING;
+    if (result != BUCKET_OK) {
+        (void)bucket_failed(archive);
+        return MARKER_UNREADABLE;
+    }
+    if (bytes_is(buffer_bytes(&archive->stored), marker_of(archive, archive->encrypted).text))
+        return MARKER_INTACT;
+    return MARKER_DIFFERENT;
+}
+
+bool marker_restore(struct archive *archive, enum marker_state state, struct text *error)
+{
+    struct object_name marker = marker_of(archive, archive->encrypted);
+    if (state == MARKER_DIFFERENT && !bucket_remove(archive->bucket, MARKER_NAME, error))
+        return false;
+    return bucket_create(archive->bucket, MARKER_NAME, bytes_text(marker.text), error) !=
+           BUCKET_FAILED;
+}
+
 static bool note_any(void *owner, const char *name)
 {
     (void)name;
@@ -315,6 +338,7 @@ struct archive *archive_open(struct bucket *bucket, const uint8_t *key, bool wri
     struct mem *mem = mem_system();
     struct archive *archive = mem_zero(mem, sizeof *archive);
     archive->bucket = bucket;
+    archive->encrypted = key != NULL;
     if (key != NULL)
         (void)bytes_copy(archive->key, bytes_of(key, ARCHIVE_KEY_SIZE));
     buffer_init(&archive->stored, mem,

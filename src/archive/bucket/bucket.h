@@ -17,6 +17,7 @@ struct net_loop;
 struct bucket_config {
     const char *location; /* a directory, or s3://BUCKET/PREFIX */
     bool create;          /* a directory may be missing, if bucket_make could create it */
+    bool uncached;        /* read a directory's objects from its disk, not from the page cache */
     const char *endpoint;
     const char *region;
     const char *addressing;       /* "auto", "path" or "virtual" */

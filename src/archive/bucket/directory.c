@@ -26,6 +26,7 @@ struct directory {
     struct bucket bucket;
     char root[PATH_MAX - BUCKET_NAME_MAX - 32]; /* ends with '/' */
     size_t root_size;
+    bool uncached;
 };
 
 static struct directory *directory_of(struct bucket *bucket)
@@ -113,6 +114,8 @@ static enum bucket_result read_object(struct bucket *bucket, const char *name, u
     int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* a FIFO must not block */
     if (file < 0 && errno == ENOENT)
         return check_root(directory_of(bucket), error) ? BUCKET_MISSING : BUCKET_FAILED;
+    if (file >= 0 && directory_of(bucket)->uncached)
+        (void)posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED);
     int number = file < 0 ? errno : read_file(file, most, into);
     if (file >= 0)
         close(file);
@@ -408,6 +411,7 @@ struct bucket *bucket_open_directory(const struct bucket_config *config, struct 
     if (root.data[root.size - 1] != '/')
         text_add(&root, "/");
     directory->root_size = root.size;
+    directory->uncached = config->uncached;
     int number = root.truncated ? ENAMETOOLONG : 0;
     if (number == 0 && config->create)
         number = check_makeable(directory->root);

@@ -5,7 +5,7 @@
  *
  * Several archivers may write one archive. Each change is the creation of the next chunk, so the
  * loser sees the winner's state and checks again that its cluster continues it. Only the archiver
- * that wrote the last chunk begins a base, verifies or removes objects. */
+ * that wrote the last chunk begins a base, verifies, rereads or removes objects. */
 #ifndef SYNOD_ARCHIVE_RUN_ARCHIVER_H
 #define SYNOD_ARCHIVE_RUN_ARCHIVER_H
 
@@ -47,6 +47,7 @@ struct archiver_config {
     uint64_t flush_ms;
     uint64_t retain_ms;
     uint64_t base_every_ms;
+    uint64_t reread_rate; /* bytes per second */
 };
 
 enum activity {
@@ -119,6 +120,16 @@ struct verifier {
     struct verify_outcome outcome; /* its bases stay until a chunk records them */
 };
 
+struct rereader {
+    struct archive_pass pass;
+    struct archive_pass damage; /* the last pass that has failed; zeros: none has */
+    uint64_t pass_ms;           /* when the next pass may begin */
+    uint64_t read_ms;           /* when the next object may be read */
+    uint32_t failures;          /* in a row, to read the next object */
+    uint64_t failed_chunks;     /* the history's length at the last of them */
+    bool unopenable;            /* the marker or the history's header is unreadable */
+};
+
 /* Times are on the monotonic clock, unless they are called `wall` or belong to the archive. */
 struct archiver {
     struct archiver_config config;
@@ -130,7 +141,7 @@ struct archiver {
     uint64_t stop_wall_ms; /* when a signal came; 0: none has */
 
     struct archive_history *history; /* the newest; NULL: there is none, or it is not loaded */
-    uint64_t number;                 /* the history that `upload` and `verifier` are about */
+    uint64_t number;                 /* the history of `upload`, `verifier` and `rereader` */
     uint64_t reload_ms;              /* when to load and check the archive again; 0: at once */
     uint64_t holes;                  /* identifies the missing objects that were last reported */
     bool attached;                   /* the connected member continues the history */
@@ -154,6 +165,7 @@ struct archiver {
     struct pending pending;
     struct upload upload;
     struct verifier verifier;
+    struct rereader rereader;
 
     bool reported_covered; /* it has reported a covered time as the writer */
     bool missing;          /* the last failed access found no archive */
@@ -302,5 +314,14 @@ void verifier_step(struct archiver *a);
 void verifier_end(struct archiver *a);
 /* Has the newest base failed its verification, long enough ago? */
 bool verifier_wants_base(const struct archiver *a);
+
+/* --- rereader.c ------------------------------------------------------------------------------- */
+
+/* Reads at most one object. */
+void rereader_step(struct archiver *a);
+/* For another history. */
+void rereader_reset(struct archiver *a);
+/* Marks the damage that it has found in a history that was just loaded. */
+void rereader_note_load(struct archiver *a);
 
 #endif

@@ -158,6 +158,7 @@ static void take_newest_history(struct archiver *a, uint64_t began_ms)
     if (number != a->number) {
         upload_end(a);
         verifier_end(a);
+        rereader_reset(a);
         if (a->number == 0 && newest_base(a->history) != NULL)
             a->verifier.doubted_id = newest_base(a->history)->id;
         a->number = number;
@@ -167,6 +168,7 @@ static void take_newest_history(struct archiver *a, uint64_t began_ms)
         a->announced_epoch = a->doubt_epoch = 0;
         clock_restart(a);
     }
+    rereader_note_load(a);
     archiver_report_holes(a);
     archiver_show(a);
 }

@@ -109,6 +109,7 @@ static bool follow(struct archiver *a, struct text *error)
         flush_step(a);
         report_step(a);
         verifier_step(a);
+        rereader_step(a);
         collect_step(a);
         if (a->attached)
             feed_keep(&a->feed, keep_slot_of(a->history));

@@ -124,6 +124,8 @@ void archiver_show(struct archiver *a)
         limit_ms = min_u64(a->shown.covered_ms, archiver_member_time(a));
     uint64_t claimed_ms = a->shown.covered_ms <= limit_ms ? a->shown.covered_ms : 0;
     a->shown.covered_ms = a->shown.verified_ms = a->shown.base_ms = 0;
+    if (a->rereader.unopenable)
+        return;
     for (uint32_t i = count; i-- > 0 && a->shown.verified_ms == 0;) {
         const struct archive_history *history = archive_history(a->archive, i);
         uint64_t from_ms;
@@ -148,6 +150,17 @@ static bool is_retention_stalled(struct archiver *a)
 {
     return a->verifier.failed || a->backoffs[ACTIVITY_RETENTION].delay_ms >= STALLED_DELAY_MS ||
            (a->backoffs[ACTIVITY_BASE].delay_ms >= STALLED_DELAY_MS && upload_is_due(a));
+}
+
+/* An earlier base may still reach the end. */
+static bool is_end_unreachable(const struct archive_history *history)
+{
+    const struct archive_base *newest = newest_base(history);
+    uint64_t from_ms;
+    uint64_t to_ms;
+    if (newest == NULL || archive_base_is_whole(history, newest))
+        return false;
+    return !archive_covers(history, &from_ms, &to_ms) || to_ms < history->end.covered_ms;
 }
 
 static void add_certificate(struct archiver *a, Synod__V1__BackupReport *report)
@@ -179,6 +192,7 @@ void report_step(struct archiver *a)
     if (!report.lost && archive_covers(a->history, &from_ms, &to_ms) &&
         a->shown.covered_ms >= from_ms)
         report.covered_ms = min_u64(a->shown.covered_ms, to_ms);
+    report.lost |= a->attached && a->leads && is_end_unreachable(a->history);
     report.sent_ms = a->origin_ms != 0 ? archiver_time(a) : 0;
     report.retention_stalled = a->attached && a->leads && is_retention_stalled(a);
     report.archive_id = a->config.archive_id;

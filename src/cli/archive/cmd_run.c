@@ -26,6 +26,10 @@ static const struct option flags[] = {
     {"base-every", OPTION_DURATION, .preset = "24h", .minimum = 100 * NS_PER_MS,
      .maximum = TEN_YEARS_NS,
      .help = "store and verify a snapshot this often; an export replays up to this much log"},
+    {"reread-rate", OPTION_NUMBER, .preset = "256KiB", .hint = "BYTES", .rules = OPTION_UNITS,
+     .minimum = 1024, .maximum = INT64_MAX,
+     .help = "reread the newest base and the log after it at most this fast, per second, to find "
+             "damage"},
     {"no-encryption", OPTION_BOOL,
      .help = "write without --key-file; the archive then exposes all data and credentials"},
     {"listen-metrics-url", OPTION_STRING, .group = "Monitoring", .hint = "URL",
@@ -99,6 +103,7 @@ static enum exit_code configure(struct archiver *a, const struct options *option
     a->config.flush_ms = duration_ms(options, "flush-interval");
     a->config.retain_ms = duration_ms(options, "retain");
     a->config.base_every_ms = duration_ms(options, "base-every");
+    a->config.reread_rate = (uint64_t)options_number(options, "reread-rate");
     if (plain == (options_file(options, "key-file") != NULL))
         return usage_error(options, plain ? "--key-file and --no-encryption are mutually exclusive"
                                           : "an archive needs --key-file (create one with `synod "
@@ -232,8 +237,8 @@ static enum exit_code run_in(struct session *session, struct options *options)
 {
     struct process *process = allocated(calloc(1, sizeof *process));
     struct cli_host *host = &session->client;
-    const struct bucket_config config = {options->arguments[0], .create = true, .net = &host->net,
-                                         .cancelled = &process->cancelled};
+    const struct bucket_config config = {options->arguments[0], .create = true, .uncached = true,
+                                         .net = &host->net, .cancelled = &process->cancelled};
     (void)uv_timer_init(&host->loop, &process->stop);
     process->stop.data = process;
     for (size_t i = 0; i < COUNT_OF(process->signals); i++) {
