@@ -10,6 +10,8 @@
 #include "front/synod/synod.h"
 #include "front/zookeeper/front.h"
 
+#include <errno.h>
+
 const char member_etcd_version[] = ETCD_API_VERSION;
 
 /* In the order of front_config.listen_urls, which ends with those that only serve pages. */
@@ -171,14 +173,52 @@ static void on_front_log(void *owner, enum log_level level, const char *message,
     world->ops->log(world, level, message, fields);
 }
 
-bool fronts_open(struct local_member *m)
+/* It follows the client URLs, which may be limited to the status. Some file systems have no
+ * sockets, and ZooKeeper's clients need none. */
+static void add_socket(struct local_member *m)
+{
+    size_t at = m->config.listen[LISTEN_CLIENT].count;
+    if (!api_socket_locate(&m->socket, m->config.directory) || !api_socket_prepare(&m->socket)) {
+        member_warn(m, "error", strerror(errno),
+                    "cannot create the socket " API_SOCKET_NAME " in the data directory; imports, "
+                    "backups and member changes need --listen-client-urls");
+        api_socket_release(&m->socket);
+        return;
+    }
+    for (size_t i = m->listeners_count++; i > at; i--) {
+        m->listener_urls[i] = m->listener_urls[i - 1];
+        m->listener_protocols[i] = m->listener_protocols[i - 1];
+    }
+    m->listener_urls[at] = m->socket.url;
+    m->listener_protocols[at] = NULL;
+}
+
+/* Clients keep 255 bytes of a message. */
+static const char *status_refusal(struct local_member *m)
+{
+    char line[256];
+    if (m->socket.url[0] == '\0')
+        return "synod: without authentication, this port serves only the status; start the member "
+               "with --listen-client-urls, and connect there";
+    if (m->socket.indirect)
+        return "synod: without authentication, this port serves only the status; set "
+               "--listen-client-urls, or on the member's host use "
+               "--endpoints " API_SOCKET_RELATIVE_URL
+               " in its data directory (dataLogDir/synod or dataDir/synod)";
+    struct text text = text_of(line, sizeof line);
+    text_print(&text,
+               "synod: without authentication, this port serves only the status; set "
+               "--listen-client-urls, or on the member's host use --endpoints %s",
+               m->socket.url);
+    return arena_string(&m->arena, bytes_text(line));
+}
+
+static bool open_server(struct local_member *m)
 {
     const struct member_config *c = &m->config;
     size_t pages_urls = c->listen[LISTEN_METRICS].count;
     if (c->no_gateway) /* as in etcd, the HTTP listeners then serve no keys */
         pages_urls += c->listen[LISTEN_CLIENT_HTTP].count;
-    if (c->jwt.method != NULL && !open_jwt(m))
-        return false;
     struct front_config config = {
         .loop = c->loop,
         .log = on_front_log,
@@ -196,6 +236,8 @@ bool fronts_open(struct local_member *m)
         .listen_urls = m->listener_urls,
         .listen_urls_count = m->listeners_count,
         .pages_urls_count = (uint32_t)pages_urls,
+        .status_urls_count = c->status_only ? (uint32_t)c->listen[LISTEN_CLIENT].count : 0,
+        .status_refusal = status_refusal(m),
         .listen_protocols = m->listener_protocols,
         .shared_protocol = m->redis,
         .consul_protocol = consul_front_http(m->consul),
@@ -223,7 +265,16 @@ bool fronts_open(struct local_member *m)
         .connections_max = m->connections,
         .leaderless_ns_max = 3 * c->election_ns,
     };
-    if (front_open(&config, &m->error, &m->front) != STATUS_OK)
+    return front_open(&config, &m->error, &m->front) == STATUS_OK;
+}
+
+bool fronts_open(struct local_member *m)
+{
+    if (m->config.jwt.method != NULL && !open_jwt(m))
+        return false;
+    if (m->config.zoo_cfg)
+        add_socket(m);
+    if (!open_server(m))
         return false;
     limit_store_open(m->front, real_world_world(m->real));
     applied_open(m->front, real_world_world(m->real));
@@ -233,6 +284,8 @@ bool fronts_open(struct local_member *m)
 /* A URL of Synod's own API that other machines may reach without a certificate, or NULL. */
 static const char *exposed_url(const struct member_config *config)
 {
+    if (config->status_only)
+        return NULL;
     const char *const *urls = config->listen[LISTEN_CLIENT].of;
     bool asks = config->client_tls.client_auth || config->client_tls.trusted != NULL;
     for (size_t i = 0; i < config->listen[LISTEN_CLIENT].count; i++) {
@@ -294,4 +347,5 @@ void fronts_free(struct local_member *m)
     zookeeper_front_free(m->zookeeper);
     consul_front_free(m->consul);
     jwt_close(m->jwt);
+    api_socket_release(&m->socket);
 }

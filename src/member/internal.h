@@ -3,6 +3,7 @@
 #ifndef SYNOD_MEMBER_INTERNAL_H
 #define SYNOD_MEMBER_INTERNAL_H
 
+#include "member/api_socket.h"
 #include "member/member.h"
 #include "member/offline.h"
 #include "replica/replica.h"
@@ -82,6 +83,7 @@ struct local_member {
     struct monitor *monitor;
     struct compactor compactor;
     struct zoo_lines zoo_lines;
+    uv_timer_t zoo_files_timer;
 
     uint64_t quota_bytes;      /* of the store */
     uint64_t quota_unless_new; /* applies unless this start creates the cluster; 0: no difference */
@@ -100,8 +102,9 @@ struct local_member {
     struct consul_front *consul;      /* likewise */
     struct jwt *jwt;                  /* NULL: simple tokens */
     uint32_t listeners_count;
-    const char *listener_urls[LISTEN_MAX];
-    struct front_protocol *listener_protocols[LISTEN_MAX]; /* NULL: gRPC and HTTP */
+    const char *listener_urls[LISTEN_MAX + 1];                 /* one is for `socket` */
+    struct front_protocol *listener_protocols[LISTEN_MAX + 1]; /* NULL: gRPC and HTTP */
+    struct api_socket socket;                                  /* without a URL, there is none */
 
     uv_async_t stop_request; /* the replica cannot be stopped from within its own callbacks */
     bool stopping;
@@ -209,6 +212,12 @@ enum status zoo_lines_record(struct local_member *m);
 /* With --zoo-cfg: records the server lines, and starts to compare them with the membership. */
 void zoo_lines_start(struct local_member *m);
 bool zoo_lines_is_observer(const struct local_member *m);
+
+/* zoo_files.c */
+/* Refuses to start if ZooKeeper's files are back in their place after this member replaced it. */
+bool zoo_files_check(struct local_member *m);
+/* The member has joined its cluster. Sets those files aside once it has taken over. */
+void zoo_files_start(struct local_member *m);
 
 /* fronts.c */
 extern const struct listener_type {

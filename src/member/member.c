@@ -84,6 +84,7 @@ static void on_fronts_closed(void *owner)
     if (m->zoo_lines.busy)
         replica_cancel(&m->zoo_lines.request);
     uv_close((uv_handle_t *)&m->zoo_lines.timer, on_handle_closed);
+    uv_close((uv_handle_t *)&m->zoo_files_timer, on_handle_closed);
     uv_close((uv_handle_t *)&m->tls_timer, on_handle_closed);
     uv_close((uv_handle_t *)&m->stop_request, on_handle_closed);
     fronts_free(m);
@@ -140,6 +141,7 @@ static void on_ready(void *owner)
     monitor_await_links(m->monitor, on_linked);
     m->zoo_lines.ready = true;
     fronts_ready(m);
+    zoo_files_start(m);
 }
 
 static bool rejoins(const struct member_config *config)
@@ -240,7 +242,7 @@ static bool open_world(struct local_member *m)
     }
     if (c->on_locked != NULL)
         c->on_locked(c->owner);
-    if (!data_dir_check(m))
+    if (!data_dir_check(m) || !zoo_files_check(m))
         return false;
     return tls_open(m);
 }
@@ -404,9 +406,10 @@ static struct local_member *member_new(const struct member_config *config)
     uv_timer_init(config->loop, &m->tls_timer);
     uv_timer_init(config->loop, &m->compactor.timer);
     uv_timer_init(config->loop, &m->zoo_lines.timer);
+    uv_timer_init(config->loop, &m->zoo_files_timer);
     m->stop_request.data = m->tls_timer.data = m->compactor.timer.data = m;
-    m->zoo_lines.timer.data = m;
-    m->references = 4;
+    m->zoo_lines.timer.data = m->zoo_files_timer.data = m;
+    m->references = 5;
     return m;
 }
 

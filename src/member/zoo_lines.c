@@ -164,6 +164,26 @@ static const char *advice_for(const struct local_member *m, enum zookeeper_compa
     return "If the file is out of date, correct it and restart the member. If it is right, run ";
 }
 
+static bool needs_socket(const struct local_member *m)
+{
+    return m->config.status_only && m->socket.url[0] != '\0';
+}
+
+/* The next two complete the commands in the advice. */
+static const char *endpoint_of(const struct local_member *m)
+{
+    if (needs_socket(m))
+        return m->socket.indirect ? API_SOCKET_RELATIVE_URL : m->socket.url;
+    return m->config.client_urls.count > 0 ? m->config.client_urls.of[0] : "";
+}
+
+static const char *place_of(const struct local_member *m)
+{
+    if (!needs_socket(m))
+        return "";
+    return m->socket.indirect ? " in this member's data directory" : " on this member's host";
+}
+
 static void warn(struct local_member *m, const char *advice)
 {
     uint32_t checksum = crc32c(0, bytes_text(advice));
@@ -215,10 +235,9 @@ static void on_tick(uv_timer_t *timer)
     if (status.serving && (z->ready || !led)) {
         bool follows =
             led && z->age != LINES_SETTLED && !m->config.zookeeper.reconfig && majority_agrees(m);
-        const struct string_list *urls = &m->config.client_urls;
         z->busy = follows; /* the request may complete at once */
-        result = zookeeper_front_compare(m->zookeeper, m->front, urls->count > 0 ? urls->of[0] : "",
-                                         &commands, follows ? &z->request : NULL, z->failures);
+        result = zookeeper_front_compare(m->zookeeper, m->front, endpoint_of(m), &commands,
+                                         follows ? &z->request : NULL, z->failures);
         z->busy &= result == ZOOKEEPER_LINES_FOLLOWED;
     }
     if (result == ZOOKEEPER_LINES_MATCH && led)
@@ -226,7 +245,8 @@ static void on_tick(uv_timer_t *timer)
     if (result == ZOOKEEPER_LINES_FOLLOWED && z->failures == 0 && commands.size > 0)
         member_log(m, LOG_INFO, "changing the membership to match the server lines in zoo.cfg", "");
     else if (commands.size > 0 || result == ZOOKEEPER_LINES_CONFLICT)
-        text_print(&advice, "%s%s.", advice_for(m, result, led), buffer);
+        text_print(&advice, "%s%s%s.", advice_for(m, result, led), buffer,
+                   commands.size > 0 ? place_of(m) : "");
     warn(m, lines.advice);
     lines.age = m->config.zookeeper.reconfig ? LINES_SETTLED : z->age;
     monitor_set_lines(m->monitor, &lines);

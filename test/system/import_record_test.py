@@ -176,6 +176,7 @@ def zookeeper(run: Any, check: Any) -> None:
     restart()
     check.equal("nor is an unfinished import, after a restart", serves(), [False, False])
     said = must(run, target, "import", "zookeeper", source, "/b", "--once")
+    check("ZooKeeper's files stay meanwhile", (new.data / "version-2").is_dir())
     check("another path does not finish it", "another path" in said and unfinished in warnings(target), said)
     must(run, target, "import", "zookeeper", source, "/a", "--once", "--replace")
     new.wait()

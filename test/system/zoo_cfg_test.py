@@ -124,6 +124,21 @@ def security_switches(run, check):
     check("a mistyped switch is logged", "sessionRequireClientSASLAuth=false" in server.log(), server.log())
 
 
+def unsupported_guards(run, check):
+    settings = ["quorum.auth.enableSasl=true", "ssl.crl=true", "ssl.ocsp=true", "ssl.quorum.crl=true", "ssl.quorum.ocsp=true",
+                "admin.needClientAuth=true", "DigestAuthenticationProvider.digestAlg=SHA-256"]
+    variables = ["SERVER_JVMFLAGS", "KAFKA_OPTS", "JAVA_OPTS", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS", "JVMFLAGS"]
+    for setting, variable in zip(settings, variables):
+        key = setting.partition("=")[0]
+        in_file = Server(run, f"file-{key}", [setting]).refusal()
+        as_option = Server(run, f"option-{key}", [], variables={variable: f"-Xmx1g -Dzookeeper.{setting}"}).refusal()
+        check(f"{key} stops the start, also in {variable}", key in in_file and f"JVM option -Dzookeeper.{key}" in as_option, as_option)
+    options = "-Dzookeeper.ssl.crl=true -Dzookeeper.ssl.ocsp=true -Dzookeeper.ssl.ocsp=false"
+    server = Server(run, "guards-off", ["ssl.crl=false"], variables={"SERVER_JVMFLAGS": options}).start().wait()
+    check.equal("unless a later option or the file turns it off", word(server.port, "ruok"), "imok")
+    server.kill()
+
+
 def single_member_probes(run, check):
     peer, api, admin = run.take_ports(3)
     server = Server(run, "single", [f"server.1=127.0.0.1:{peer}:{api}", "standaloneEnabled=false", "admin.enableServer=true",
@@ -239,6 +254,7 @@ def test(run):
     byte_order_mark(run, check)
     values_and_metrics(run, check)
     security_switches(run, check)
+    unsupported_guards(run, check)
     single_member_probes(run, check)
     serves_from_the_first_probe(run, check)
     pki = Stores(run.folder)

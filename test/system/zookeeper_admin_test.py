@@ -111,9 +111,9 @@ def observer(run, check, ensemble):
     listed = cluster.wait_until("it is listed", lambda: re.findall(r"server\.(\d+)=.*:observer", word(server.port, "conf")))
     check.equal("its number", listed, ["0"])
     check("what has no effect is logged", 'on synod","settings":"extendedTypesEnabled"' in Path(f"{server.data}.log").read_text())
-    cluster.wait_until("a warning of its open API", lambda: re.search(
-        rf"bypass all ZooKeeper ACLs.*0\.0\.0\.0:{election}", Path(f"{server.data}.log").read_text()))
-    check("but none on 127.0.0.1", "bypass all ZooKeeper ACLs" not in Path(f"{ensemble.servers[0].data}.log").read_text())
+    cluster.wait_until("it is ready", lambda: f"0.0.0.0:{election}" in Path(f"{server.data}.log").read_text())
+    check("its second port bypasses no ACL", "bypass all ZooKeeper ACLs" not in Path(f"{server.data}.log").read_text())
+    check("nor is an API on 127.0.0.1 warned of", "bypass all ZooKeeper ACLs" not in Path(f"{ensemble.servers[0].data}.log").read_text())
 
 
 def mute_connections(run, check):
@@ -152,6 +152,7 @@ def test(run):
     run.settings = [*run.settings, "election-timeout=10000"]  # a stalled machine shall not change what members say
     ensemble = Ensemble(run, synod=synod)
     server, second, third = ensemble.servers
+    server.open_api()
     server.admin, = run.take_ports(1)
     server.settings += [f"admin.enableServer={synod}", "admin.serverAddress=localhost", f"admin.serverPort={server.admin}"]
     second.settings.append("4lw.commands.whitelist=mntr, ruok")

@@ -36,8 +36,13 @@ class Server:
         self.port, = run.take_ports(1)
         self.address = f"127.0.0.1:{self.port}"
         self.data = os.path.join(run.folder, name)
+        self.socket = f"unix://{name}/synod/synod.sock"  # Synod's whole API, from the run's folder
         self.process = None
         os.makedirs(self.data)
+
+    def open_api(self):
+        """Makes Synod serve its whole API at `endpoint`."""
+        self.flags += [f"listen-client-urls=http://{self.endpoint}", f"advertise-client-urls=http://{self.endpoint}"]
 
     def start(self, wait=True):
         with open(f"{self.data}.cfg", "w") as file:
@@ -74,7 +79,7 @@ class Ensemble:
         self.servers = [Server(run, f"server-{peer}", ["initLimit=10", "syncLimit=5", *settings], **options) for peer, _ in ports]
         self.addresses = ",".join(server.address for server in self.servers)
         for number, (server, (peer, election)) in enumerate(zip(self.servers, ports), 1):
-            server.endpoint = f"127.0.0.1:{election}"  # of Synod's own API
+            server.endpoint = f"127.0.0.1:{election}"  # of Synod's status
             with open(os.path.join(server.data, "myid"), "w") as file:
                 print(number, file=file)
             for each in self.servers:

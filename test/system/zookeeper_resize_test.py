@@ -111,8 +111,9 @@ class Fleet:
             return None
         cluster.wait_until("the reconfig is accepted", accepted, 120, 0.5)
 
-    def synod(self, *arguments):
-        return subprocess.run([self.run.binary, *arguments], capture_output=True, text=True, timeout=60, check=False)
+    def synod(self, *arguments, at=1):
+        return subprocess.run([self.run.binary, *arguments], capture_output=True, text=True, timeout=60, check=False,
+                              cwd=Path(self.servers[at].data, "synod"))
 
     def status(self, *flags):
         return self.synod("status", "--endpoints", f"127.0.0.1:{self.ports[1][1]}", *flags)
@@ -207,10 +208,10 @@ def stale_files(fleet):
     fleet.expect("added by command", 4)
     cluster.wait_until("the notice ends", lambda: fleet.notices() == [], 60, 0.2)
 
-    fleet.synod("member", "remove", "server.4", "--endpoints", f"127.0.0.1:{fleet.ports[1][1]}")
+    fleet.synod("member", "remove", "server.4", "--endpoints", "unix://synod.sock")
     cluster.wait_until("the removed server stops serving", lambda: "Mode:" not in word(fleet.servers[4].port, "srvr"), 60, 0.1)
     check.equal("it keeps running", word(fleet.servers[4].port, "ruok"), "imok")
-    read = fleet.synod("get", "x", "--serializable", "--timeout", "1s", "--endpoints", f"127.0.0.1:{fleet.ports[4][1]}")
+    read = fleet.synod("get", "x", "--serializable", "--timeout", "1s", "--endpoints", "unix://synod.sock", at=4)
     check("and answers no serializable read", read.returncode != 0 and "not found" not in read.stderr and read.stdout == "", read)
     fleet.start([1, 2, 3], 4)
     stays("unchanged files do not undo a removal by command", 3)

@@ -209,7 +209,7 @@ def life_of_a_directory(run, check):
 def growth_by_command(run, check):
     server = single(run, "added", True).start()
     tool(run, run.binary, "member", "add", "server.2", "--learner", "--peer-urls", f"http://127.0.0.1:{run.take_ports(1)[0]}",
-         "--endpoints", f"localhost:{server.api}", "--timeout", "60s")
+         "--endpoints", server.socket, "--timeout", "60s")
     check("the line appears with a second member, without a restart",
           cluster.wait_until("the line", lambda: f";localhost:{server.port}\n" in read_config(server)))
 

@@ -157,7 +157,10 @@ def clickhouse(run, ensemble):
 
 def test(run):
     logging.disable()
-    USERS[run.arguments.user](run, Ensemble(run, synod=not run.arguments.real).start())
+    ensemble = Ensemble(run, synod=not run.arguments.real)
+    for server in ensemble.servers:
+        server.open_api()
+    USERS[run.arguments.user](run, ensemble.start())
 
 
 USERS = {user.__name__: user for user in (curator, kafka, clickhouse)}

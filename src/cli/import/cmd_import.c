@@ -4,7 +4,10 @@
 #include "cli/copy/record.h"
 #include "cli/import/import.h"
 #include "cli/shard/shard.h"
+#include "member/api_socket.h"
 
+#include <limits.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 static const struct option flags[] = {
@@ -78,7 +81,9 @@ static const struct options_spec spec = {
         "CHROOT is the default of PATH, and the nodes keep their full paths. If SOURCE is the\n"
         "dataDir of a stopped ZooKeeper, it also copies what the protocol does not expose: "
         "containers,\n"
-        "TTLs, and sessions with their ephemeral nodes.\n"
+        "TTLs, and sessions with their ephemeral nodes. Without --endpoints, it then imports into "
+        "the\n"
+        "member that runs there with --zoo-cfg, if there is one.\n"
         "\n"
         "From Consul: copies keys with their values and flags, compares them, and exits. It does "
         "not\n"
@@ -164,7 +169,12 @@ static bool apply_chroot(struct import *import, const char *chroot)
            (import->path.size == root.size || import->path.data[root.size] == '/');
 }
 
-static enum exit_code run(struct session *session, const struct options *options)
+static bool names_files(const char *source)
+{
+    return strchr(source, ':') == NULL || access(source, F_OK) == 0;
+}
+
+static enum exit_code run_in_session(struct session *session, const struct options *options)
 {
     const char *source = options->arguments[options->arguments_count > 1];
     bool consul = strcmp(options->arguments[0], "consul") == 0 && options->arguments_count < 3;
@@ -184,8 +194,7 @@ static enum exit_code run(struct session *session, const struct options *options
         return usage_error(options,
                            "--replace applies only to ZooKeeper and Consul: revisions cannot "
                            "decrease, so import into a new cluster");
-    bool files =
-        !import.etcd && !consul && (strchr(source, ':') == NULL || access(source, F_OK) == 0);
+    bool files = !import.etcd && !consul && names_files(source);
     const char *misplaced = misplaced_flag(options, import.etcd, consul, files);
     if (misplaced != NULL)
         return usage_error(
@@ -226,4 +235,46 @@ static enum exit_code run(struct session *session, const struct options *options
     return import.code;
 }
 
-const struct subcommand cmd_import = {&spec, .in_session = run};
+/* A member with --zoo-cfg keeps its data in ZooKeeper's dataLogDir, or else in its dataDir. Either
+ * may be given as its subdirectory version-2. */
+static bool find_member_in(const char *given, struct api_socket *ret_socket)
+{
+    char real[PATH_MAX];
+    char path[PATH_MAX + 16];
+    if (realpath(given, real) == NULL)
+        return false;
+    char *last = strrchr(real, '/');
+    if (bytes_begin(bytes_text(last), bytes_text("/version-2")))
+        *last = '\0';
+    snprintf(path, sizeof path, "%s/synod", real);
+    return api_socket_locate(ret_socket, path);
+}
+
+static bool find_member(const struct options *options, struct api_socket *ret_socket)
+{
+    return find_member_in(options_string(options, "log-dir"), ret_socket) ||
+           find_member_in(options->arguments[1], ret_socket);
+}
+
+static enum exit_code run(struct options *options)
+{
+    struct api_socket socket = {0};
+    struct session session;
+    char problem[256];
+    bool from_files = options->arguments_count > 1 &&
+                      strcmp(options->arguments[0], "zookeeper") == 0 &&
+                      names_files(options->arguments[1]);
+    if (from_files && !options_given(options, "endpoints") && find_member(options, &socket)) {
+        bool accepted = options_set(options, "endpoints", socket.url, problem, sizeof problem);
+        ensure(accepted);
+    }
+    enum exit_code code = session_open(&session, options);
+    if (code == EXIT_CODE_OK) {
+        code = run_in_session(&session, options);
+        session_release(&session);
+    }
+    api_socket_release(&socket);
+    return code;
+}
+
+const struct subcommand cmd_import = {&spec, .run = run};

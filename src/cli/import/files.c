@@ -10,6 +10,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <limits.h>
+#include <sys/stat.h>
 
 #define DECOMPRESSED_BYTES_MAX ((size_t)min_u64(UINT64_C(16) << 30, SIZE_MAX / 2))
 
@@ -119,8 +120,17 @@ static bool is_copy(const struct files *f, const struct row *log)
            keyspace_get(f->logs, bytes_of(log->key.data, sizeof(uint64_t)), &original);
 }
 
+/* A member with --zoo-cfg leaves a plain file in place of the directory. */
+static bool was_replaced(const char *directory)
+{
+    char path[PATH_MAX];
+    struct stat found;
+    snprintf(path, sizeof path, "%s/version-2", directory);
+    return stat(path, &found) == 0 && S_ISREG(found.st_mode);
+}
+
 /* Returns NULL, or an error with its remedy. */
-static const char *load_all(struct files *f)
+static const char *load_all(struct files *f, const char *directory)
 {
     static const char missing[] =
         "transactions are missing: use another server's files, or run this ZooKeeper in its "
@@ -134,6 +144,9 @@ static const char *load_all(struct files *f)
         if (load(f, &snapshot, image_snapshot))
             break;
     }
+    if (!more && was_replaced(directory))
+        return "Synod has replaced this ZooKeeper, so its files are outdated; the file version-2 "
+               "says where they are now";
     if (!more)
         return "no intact snapshot.ZXID file found: SOURCE must be ZooKeeper's dataDir";
     struct bytes zxid = bytes_of(snapshot.key.data, sizeof(uint64_t));
@@ -210,7 +223,7 @@ void import_files(struct import *import, const char *directory)
     struct bytes node;
     image_init(&f.image, cli_mem(), 0);
     buffer_init(&f.decompressed, cli_mem(), SIZE_MAX / 2);
-    const char *remedy = load_all(&f);
+    const char *remedy = load_all(&f, directory);
     if (remedy != NULL)
         import_fail(import, EXIT_CODE_FAILED, "%s: %s", directory, remedy);
     else if (!keyspace_get(f.image.rows, znode_key_node(&key, import->path), &node))

@@ -236,7 +236,7 @@ static void report_access(const struct survey *s)
                       "unless it logs in, by its certificate or with `addauth synod "
                       "USER:PASSWORD`: give each one a user with permission for its paths, or run "
                       "`synod auth disable`");
-    else
+    else if (!import->session->endpoints[0].url.local) /* a socket does not imply an open port */
         report(s, &s->restricted, FINDING_WARNING, "authentication",
                "authentication is disabled, so clients of this cluster's etcd port can bypass the "
                "ACLs",

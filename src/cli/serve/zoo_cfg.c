@@ -9,6 +9,7 @@
 #include "replica/identity.h"
 
 #include <errno.h>
+#include <sys/stat.h>
 
 #define PEER_URL_FILE "peer-url"
 #define TICK_MS "3000" /* ZooKeeper's default */
@@ -124,11 +125,12 @@ static const char *key_of_property(const char *name)
     return name + 10;
 }
 
-/* The variables of the start scripts of ZooKeeper and Kafka. A later one wins, as there. */
+/* The variables of Java, and of ZooKeeper's and Kafka's scripts. A later one wins, as there. */
 static void read_jvm_options(struct zoo_cfg *z)
 {
-    static const char *const variables[] = {"JAVA_TOOL_OPTIONS", "JAVA_OPTS", "SERVER_JVMFLAGS",
-                                            "JVMFLAGS", "KAFKA_OPTS"};
+    static const char *const variables[] = {"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JAVA_OPTS",
+                                            "SERVER_JVMFLAGS",   "JVMFLAGS",         "KAFKA_OPTS",
+                                            "_JAVA_OPTIONS"};
     for (size_t i = 0; i < COUNT_OF(variables); i++) {
         const char *line = getenv(variables[i]);
         if (line != NULL)
@@ -339,9 +341,8 @@ static bool is_this_machine(struct zoo_cfg *z, const char *host)
     return !foreign;
 }
 
-/* Synod elects through the first port, so its own API takes the second. That API bypasses all ACLs,
- * as does access to ZooKeeper's peer ports. If those require certificates (sslQuorum), it listens
- * only on loopback. */
+/* Synod elects through the first port, so its status takes the second. If ZooKeeper requires
+ * certificates there (sslQuorum), that one listens only on loopback. */
 static void take_own_line(struct zoo_cfg *z, const struct server_line *line, const char *scheme,
                           bool wildcard)
 {
@@ -481,6 +482,12 @@ static void take_members(struct zoo_cfg *z)
 
 /* --- The rest -------------------------------------------------------------------------------- */
 
+static const char *name_of(struct zoo_cfg *z, const struct property *setting)
+{
+    return setting->from_jvm ? made(z, "the JVM option -Dzookeeper.%s", setting->key)
+                             : setting->key;
+}
+
 static void refuse_guards(struct zoo_cfg *z)
 {
     static const char *const refused[][2] = {
@@ -494,16 +501,16 @@ static void refuse_guards(struct zoo_cfg *z)
     };
     for (size_t k = 0; k < z->settings.count; k++) {
         const struct property *at = &z->settings.of[k];
-        /* The log names a JVM option as unused. */
         bool off = strcasecmp(at->value, "false") == 0 || strcasecmp(at->value, "no") == 0;
-        for (size_t i = 0; i < COUNT_OF(refused) && !off && !at->from_jvm; i++) {
+        for (size_t i = 0; i < COUNT_OF(refused) && !off; i++) {
             if (bytes_begin(bytes_text(at->key), bytes_text(refused[i][0])))
-                fail(z, at->key, refused[i][1]);
+                fail(z, name_of(z, at), refused[i][1]);
         }
     }
-    const char *key = "DigestAuthenticationProvider.digestAlg";
-    if (strcasecmp(get(z, key, "SHA1"), "SHA1") != 0)
-        fail(z, key,
+    const struct property *digest =
+        properties_find(&z->settings, "DigestAuthenticationProvider.digestAlg");
+    if (digest != NULL && strcasecmp(digest->value, "SHA1") != 0)
+        fail(z, name_of(z, digest),
              "only SHA1 is supported: use SHA1 digests in ACLs and superDigest, and remove this "
              "setting");
 }
@@ -558,6 +565,25 @@ static void take_tls(struct zoo_cfg *z, bool quorum)
     set(z, quorum ? "peer-client-cert-auth" : "client-cert-auth", asks ? "true" : "");
 }
 
+/* Would --listen-zookeeper-urls keep ZooKeeper from listening at one of these URLs? */
+static bool takes_any(struct zoo_cfg *z, const char *urls)
+{
+    size_t count;
+    const char *const *own = options_list(z->options, "listen-zookeeper-urls", &count);
+    struct net_address a;
+    struct net_address b;
+    for (char *rest = made(z, "%s", urls); rest != NULL;) {
+        if (net_address_parse_as(strsep(&rest, ","), "zk", &a) != NULL)
+            continue;
+        for (size_t i = 0; i < count; i++) {
+            if (net_address_parse_as(own[i], "zk", &b) == NULL && a.port == b.port &&
+                (is_wildcard(a.host) || is_wildcard(b.host) || net_address_same_socket(&a, &b)))
+                return true;
+        }
+    }
+    return false;
+}
+
 static void take_listeners(struct zoo_cfg *z)
 {
     const char *secure =
@@ -568,8 +594,9 @@ static void take_listeners(struct zoo_cfg *z)
         take_tls(z, false);
     if (is_on(z, "sslQuorum"))
         take_tls(z, true);
-    set(z, "listen-zookeeper-urls",
-        joined(z, listener(z, "zk", z->client_host, z->client_port), secure));
+    const char *urls = joined(z, listener(z, "zk", z->client_host, z->client_port), secure);
+    set(z, "listen-zookeeper-urls", urls);
+    z->serve->config.takes_zoo_port = takes_any(z, urls);
     if (!options_given(z->options, "listen-zookeeper-urls"))
         fail(z, "clientPort", "it is missing");
     if (strcasecmp(get(z, "admin.enableServer", ""), "false") != 0)
@@ -630,10 +657,15 @@ static void take_directory(struct zoo_cfg *z)
         access("/synod/identity", F_OK) == 0)
         ours = "/synod";
     set(z, "data-dir", ours);
-    bool replaces = access(made(z, "%s/version-2", theirs), F_OK) == 0 &&
+    z->serve->config.zoo_directories[0] = theirs;
+    z->serve->config.zoo_directories[1] = *logs != '\0' ? logs : NULL;
+    /* After the migration it is a plain file, and a member that has lost its data may rejoin. */
+    struct stat found;
+    bool replaces = stat(made(z, "%s/version-2", theirs), &found) == 0 &&
                     !options_given(z->options, "listen-zookeeper-urls");
     z->serve->config.zookeeper.replaces_data = replaces;
-    if (replaces && access(options_string(z->options, "data-dir"), F_OK) != 0)
+    if (replaces && S_ISDIR(found.st_mode) &&
+        access(options_string(z->options, "data-dir"), F_OK) != 0)
         fail(z, theirs,
              "this directory holds ZooKeeper's data, so clients would find an empty tree: start "
              "with --listen-zookeeper-urls on another port, run synod import zookeeper, and "
@@ -659,6 +691,7 @@ bool serve_zoo_cfg_read(struct serve *s)
     refuse_guards(z);
     take_directory(z);
     bool advertises = options_given(z->options, "advertise-zookeeper-address");
+    s->config.status_only = !options_given(z->options, "listen-client-urls");
     take_members(z);
     s->config.zookeeper.hides_single_server =
         !advertises && s->config.zookeeper.lines_count <= 1 &&

@@ -445,6 +445,8 @@ struct failure call_failure(const struct call *call, enum status status, enum re
 {
     const struct error_texts *errors = call->stream.session->errors;
     ensure(status != STATUS_OK || refusal != REFUSAL_NONE);
+    if (refusal == REFUSAL_DENIED && access_is_barred(call))
+        return (struct failure){GRPC_PERMISSION_DENIED, call->front->config.status_refusal};
     struct failure failure =
         status != STATUS_OK ? errors->of_status(status) : errors->of_refusal(refusal);
     if (call_method(call)->reword != NULL)

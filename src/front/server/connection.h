@@ -94,6 +94,7 @@ struct front_socket {
     uint8_t sniffed[SOCKET_SNIFF_MAX];
     bool uncounted;   /* in its host: it is a spare, was refused, or has moved */
     bool of_operator; /* see transport.is_operator */
+    bool of_status;   /* as its listener; it then stays on the core thread */
     bool reads_first; /* a blocked write has ended, and the socket was not polled since */
     bool was_postponed;
     bool close_due; /* its connection has ended, and it waits to be closed */
@@ -143,6 +144,7 @@ struct front_session {
     uint64_t host_hash;           /* of `remote` */
     struct host *host;
     bool of_operator; /* see transport.is_operator */
+    bool of_status;   /* as its listener */
     uint64_t number;  /* unique in this process, from 1 */
     uint16_t remote_port;
     bool secure;        /* TLS */

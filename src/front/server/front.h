@@ -240,9 +240,10 @@ struct front_listener {
     struct net_address address;
     struct front_protocol *protocol;
     bool open;
-    bool plain;  /* accepts connections without TLS */
-    bool tls;    /* accepts connections with TLS */
-    bool paused; /* it holds a connection for the next loop iteration, and is not polled */
+    bool plain;     /* accepts connections without TLS */
+    bool tls;       /* accepts connections with TLS */
+    bool of_status; /* see front_config.status_urls_count */
+    bool paused;    /* it holds a connection for the next loop iteration, and is not polled */
     union net_handle handle;
 };
 

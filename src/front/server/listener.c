@@ -97,6 +97,7 @@ enum status front_listeners_open(struct front *front, struct text *error)
     for (uint32_t i = 0; i < count; i++) {
         const char *url = front->config.listen_urls[i];
         front->listeners[i].front = front;
+        front->listeners[i].of_status = i < front->config.status_urls_count;
         struct front_protocol *const *named = front->config.listen_protocols;
         bool monitoring = i + front->config.pages_urls_count >= count;
         front->listeners[i].protocol = named != NULL && named[i] != NULL ? named[i]

@@ -157,6 +157,8 @@ struct front_api {
     void *(*open)(struct front *front);
     void (*metrics)(struct front *front, struct buffer *out);
     void (*free)(struct front *front);
+    /* Does the method only report status, health or metrics? Needed for `status_urls_count`. */
+    bool (*is_status)(const struct method *method);
 };
 
 /* --- The server --------------------------------------------------------------------------------*/
@@ -196,6 +198,10 @@ struct front_config {
     const char *const *listen_urls;
     uint32_t listen_urls_count;
     uint32_t pages_urls_count; /* this many URLs at the end serve only health and metrics */
+    /* While authentication is disabled, this many URLs at the start serve only the API's status
+     * methods. Other calls fail there with PERMISSION_DENIED and `status_refusal`. */
+    uint32_t status_urls_count;
+    const char *status_refusal;
     /* For each URL its protocol, or NULL for the API. The array itself may be NULL. */
     struct front_protocol *const *listen_protocols;
     struct front_protocol *shared_protocol; /* also accepted on the API's listeners; may be NULL */

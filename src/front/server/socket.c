@@ -185,8 +185,8 @@ static void receive_first(struct front_socket *socket, struct bytes bytes)
         front_socket_close(socket);
         return;
     }
-    if (!spare && !transport->local && socket->protocol != front->monitoring &&
-        socket_move(socket, bytes))
+    bool stays = spare || transport->local || socket->of_status;
+    if (!stays && socket->protocol != front->monitoring && socket_move(socket, bytes))
         return;
     open_transport(socket, transport);
     pass_input(socket, bytes_of(socket->sniffed, socket->sniffed_size));
@@ -479,6 +479,7 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
     struct front_protocol *protocol = listener->protocol;
     struct front_socket *socket = socket_new(io, protocol);
     socket->accepted_for = protocol;
+    socket->of_status = listener->of_status;
     protocol->connections++;
     io->handles++;
     int error = net_stream_accept(&socket->stream, &io->net, queue, &events);

@@ -44,6 +44,7 @@ struct front_session *front_session_open(struct front_socket *socket, bool with_
     session->secure = socket->stream.secure != NULL;
     session->host = host_hold(socket->host);
     session->of_operator = socket->of_operator;
+    session->of_status = socket->of_status;
     session->holds = 1;
     list_init(&session->streams);
     list_init(&session->blocked);

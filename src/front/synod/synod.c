@@ -72,5 +72,32 @@ static void api_free(struct front *front)
     grpc_free(front);
 }
 
-const struct front_api synod_api = {
-    .errors = &synod_errors, .open = api_open, .metrics = api_metrics, .free = api_free};
+/* None of these reveals or changes client data. Authenticate tells a client that has a password
+ * that it needs none. */
+static bool is_status(const struct method *method)
+{
+    static const char *const allowed[][2] = {
+        {"synod.Cluster", "Health"},
+        {"synod.Cluster", "State"},
+        {"grpc.health.v1.Health", "Check"},
+        {"grpc.health.v1.Health", "Watch"},
+        {"grpc.health.v1.Health", "List"},
+        {"etcdserverpb.Maintenance", "Status"},
+        {"etcdserverpb.Cluster", "MemberList"},
+        {"etcdserverpb.Auth", "AuthStatus"},
+        {"etcdserverpb.Auth", "Authenticate"},
+    };
+    if (method->service == NULL) /* the pages, which the metrics listeners serve too */
+        return !method->raw && strcmp(method->name, "http") == 0;
+    for (size_t i = 0; i < COUNT_OF(allowed); i++) {
+        if (strcmp(method->service, allowed[i][0]) == 0 && strcmp(method->name, allowed[i][1]) == 0)
+            return true;
+    }
+    return false;
+}
+
+const struct front_api synod_api = {.errors = &synod_errors,
+                                    .open = api_open,
+                                    .metrics = api_metrics,
+                                    .free = api_free,
+                                    .is_status = is_status};

@@ -17,6 +17,8 @@ struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeep
 void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier);
 /* Does it refuse clients until an import has finished? False before the start. */
 bool zookeeper_front_awaits_import(struct front_protocol *protocol);
+/* Has the tree been imported or written, with no import unfinished? False before the start. */
+bool zookeeper_front_has_tree(struct front_protocol *protocol);
 
 enum zookeeper_comparison {
     ZOOKEEPER_LINES_UNKNOWN, /* this member is not in /zookeeper/config under its number yet */

@@ -58,6 +58,12 @@ static bool tree_was_written(const struct machine *machine)
             root.stat.pzxid != 0);
 }
 
+static bool tree_is_complete(struct zk_front *front)
+{
+    return tree_was_written(zk_machine(front)) &&
+           store_import_lease(front_store(front->carrier), IMPORT_ZOOKEEPER_UNFINISHED) == 0;
+}
+
 /* Once the member has served, the import of another subtree does not lock its clients out. */
 bool zk_awaits_import(struct zk_front *front)
 {
@@ -65,8 +71,7 @@ bool zk_awaits_import(struct zk_front *front)
         return false;
     if (front_readable(front->carrier) != STATUS_OK)
         return true;
-    bool awaits = !tree_was_written(zk_machine(front)) ||
-                  store_import_lease(front_store(front->carrier), IMPORT_ZOOKEEPER_UNFINISHED) != 0;
+    bool awaits = !tree_is_complete(front);
     front->has_tree = front->ready && !awaits;
     return awaits;
 }
@@ -77,6 +82,14 @@ bool zookeeper_front_awaits_import(struct front_protocol *protocol)
         return false;
     struct zk_front *front = container_of(protocol, struct zk_front, protocol);
     return front->ready && front_readable(front->carrier) == STATUS_OK && zk_awaits_import(front);
+}
+
+bool zookeeper_front_has_tree(struct front_protocol *protocol)
+{
+    if (protocol == NULL)
+        return false;
+    struct zk_front *front = container_of(protocol, struct zk_front, protocol);
+    return front->ready && front_readable(front->carrier) == STATUS_OK && tree_is_complete(front);
 }
 
 void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier)

@@ -154,9 +154,17 @@ enum refusal access_root(struct call *call)
     return refusal == REFUSAL_NONE ? authorize_root(&authority, &call->who) : refusal;
 }
 
+bool access_is_barred(const struct call *call)
+{
+    return call->stream.session->of_status && !front_users(call->front)->enabled &&
+           !call->front->config.api->is_status(call_method(call));
+}
+
 enum refusal access_method(struct call *call)
 {
     enum access access = call_method(call)->access;
+    if (access_is_barred(call))
+        return REFUSAL_DENIED;
     if (access == ACCESS_ANYBODY || access == ACCESS_ASKED)
         return REFUSAL_NONE;
     return access == ACCESS_USER ? access_any_user(call) : access_root(call);

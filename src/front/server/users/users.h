@@ -19,6 +19,8 @@ void access_log_out(struct call *call);
 /* The checks return REFUSAL_NONE, TOKEN_INVALID, USER_EMPTY, USER_CHANGED or DENIED, based on the
  * current state. This one checks the method's `access`. */
 enum refusal access_method(struct call *call);
+/* Does the call's listener serve only status methods now, and is this another one? */
+bool access_is_barred(const struct call *call);
 /* Is the call's token invalid here, perhaps only because this member lags behind the one that
  * issued it? */
 bool access_token_is_ahead(struct call *call);
