@@ -6,6 +6,7 @@ No answer depends on the date, and every timeout is far longer than a test.
 """
 import base64
 import contextlib
+import hashlib
 import json
 import queue
 import types
@@ -29,6 +30,10 @@ MONTH_S = 30 * 86400
 MONTH_MS = MONTH_S * 1000
 EXPIRY_STREAMS = ("expiring", "persisted", "expired")
 ZK_EPHEMERAL, ZK_SEQUENTIAL, ZK_CONTAINER, ZK_TTL = 1, 2, 4, 5
+IMPORT_LEASES = [-(1 << 63) + 0x73796e6f640000 + number for number in range(16)]  # src/store/import_leases.h
+UNFINISHED_IMPORTS = ("/first-unfinished", "/second-unfinished")
+# Together they have less than 1 MiB. A larger store takes snapshots less often than --snapshot-count says.
+LARGE_KEYS = [b"%s/large/%d" % (part.encode(), number) for part in PARTS for number in range(56)]
 
 
 def plain(value: Any) -> Any:
@@ -91,6 +96,18 @@ def consul(member: Member, method: str, path: str, body: Any = None) -> Any:
     request = urllib.request.Request(f"http://127.0.0.1:{member.consul_port}/v1/{path}", data, method=method)
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30) as reply:
         return json.loads(reply.read() or "null")
+
+
+def large_value(seed: str) -> bytes:
+    """8 KiB of few different words. LZ4 needs far more space for these than Zstandard."""
+    words = [hashlib.shake_128(b"%d" % number).digest(8) for number in range(16)]
+    return b"".join(words[byte % 16] for byte in hashlib.shake_128(seed.encode()).digest(1024))
+
+
+def overwrite(d: Deployment, key: bytes, value: bytes) -> None:
+    """Leaves no history, so the store grows only if the new value takes more space."""
+    revision = d.call(d.members[0], "Put", key=key, value=value).header.revision
+    d.call(d.members[0], "Compact", revision=revision, physical=True)
 
 
 def write_keys(d: Deployment, part: str, notes: Notes) -> None:
@@ -256,6 +273,35 @@ def write_shards(d: Deployment, part: str, _: Notes) -> None:
     target.stop()
 
 
+def write_large(d: Deployment, part: str, _: Notes) -> None:
+    """All keys have the same value, which keeps the fixture small."""
+    for key in LARGE_KEYS:
+        if key.startswith(part.encode()):
+            overwrite(d, key, large_value("stored"))
+
+
+def write_skipped(d: Deployment, part: str, _: Notes) -> None:
+    """Sends requests that need a higher cluster version, and fail. Release 0.7 logged them without raising the version, and every
+    member skipped them. A replay that applied one would compute another digest than the members have published."""
+    def redis_call(command: str) -> None:
+        with redis(d, one) as call:
+            call(command)
+
+    one = d.members[0]
+    requests: dict[str, Callable[[], Any]] = {
+        "user delete": lambda: d.call(one, "UserDelete", name=part),
+        "lock": lambda: d.call(one, "Lock", name=part.encode(), lease=1),
+        "token add": lambda: d.command("user", "token", "add", part, member=one),
+        "XTRIM": lambda: redis_call(f"XTRIM {part} MAXLEN 0"),
+        "XGROUP": lambda: redis_call(f"XGROUP CREATE {part} readers 0")}
+    for name, request in requests.items():
+        slot = d.applied()
+        with contextlib.suppress(grpc.RpcError, cluster.Failure):
+            request()
+        if d.applied() == slot:
+            raise cluster.Failure(f"{d.name}: the request '{name}' did not enter the log")
+
+
 def write_configuration(d: Deployment, part: str, _: Notes) -> None:
     one = d.members[0]
     if part == "snapshot":
@@ -287,7 +333,8 @@ def write_alarm(d: Deployment, part: str, _: Notes) -> None:
 
 WRITERS = {"users": write_users, "engine": write_engine, "configuration": write_configuration, "learner": write_learner,
            "keys": write_keys, "moments": write_moments, "locks": write_locks, "streams": write_streams, "znodes": write_znodes,
-           "expiry": write_expiry, "consul": write_consul, "shards": write_shards, "alarm": write_alarm}
+           "expiry": write_expiry, "consul": write_consul, "shards": write_shards, "large": write_large, "skipped": write_skipped,
+           "alarm": write_alarm}
 
 
 def read_history(d: Deployment, member: Member, notes: Notes) -> Any:
@@ -396,6 +443,17 @@ def read_shards(d: Deployment, member: Member, _: Notes) -> Any:
     return {"records": post(d, member, "/synod/v1/shard/list"), "keys": {key: read_key(key) for key in keys}}
 
 
+def read_large(d: Deployment, member: Member, _: Notes) -> Any:
+    return [[kv.key, kv.mod_revision, hashlib.sha256(kv.value).hexdigest()]
+            for key in LARGE_KEYS for kv in d.call(member, "Range", key=key).kvs]
+
+
+def read_imports(d: Deployment, member: Member, _: Notes) -> dict[str, int]:
+    """The records of imports: reserved leases, which lists leave out, and whose TTLs encode a path or an index."""
+    ttls = {f"{lease % (1 << 64):x}": d.call(member, "LeaseTimeToLive", ID=lease).grantedTTL for lease in IMPORT_LEASES}
+    return {lease: ttl for lease, ttl in ttls.items() if ttl > 0}
+
+
 def read_members(d: Deployment, member: Member, _: Notes) -> Any:
     """Leaves out client URLs, which follow the members' flags."""
     reply = d.call(member, "MemberList", linearizable=True)
@@ -427,6 +485,8 @@ READERS: dict[str, tuple[str, Callable[[Deployment, Member, Notes], Any]]] = {
     "sessions": ("znodes", read_sessions),
     "consul": ("consul", read_consul),
     "shards": ("shards", read_shards),
+    "large": ("large", read_large),
+    "imports": ("imports", read_imports),
 }
 NOT_IN_BACKUPS = ("members", "alarms", "configuration", "moments", "sessions")
 

@@ -1,5 +1,7 @@
 """The fixture of a `synod init` directory, with the data of the member that `synod apply` bootstrapped from it.
 
+With the feature "applied", the member has a record of two descriptions, and `outdated` has the files of the first checkout.
+
 It is written and opened at a fixed time in 2001. By the real clock its CAs have expired already, so the date cannot change the result.
 """
 import json
@@ -12,10 +14,11 @@ from pathlib import Path
 
 import cluster
 import fixture
-from init_test import contents, differing, variables
+from init_test import contents, differing, replace, variables
 
 WRITTEN_S = 1_000_000_000
 YEAR_S = 365 * 86400
+CHECKOUT = ("cluster.yaml", "bootstrapped")
 DESCRIPTION = """# The operator's comment.
 members:
   m1: {host}
@@ -26,7 +29,7 @@ client-certificates: true
 archive: /srv/archive
 users:
   app: {{readwrite: [app/]}}
-  auditor: {{read: [app/, logs/]}}
+  auditor: {{read: [app/, logs/, revoked/]}}
 settings:
   bcrypt-cost: 4
 """
@@ -43,11 +46,11 @@ class Site:
         self.environment = {**d.run.environment(), "LD_PRELOAD": str(clock), "FIXTURE_TIME": str(WRITTEN_S),
                             "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
 
-    def command(self, *words: str, user: str = "") -> str:
+    def command(self, *words: str, user: str = "", code: int = 0) -> str:
         login = variables(self.folder / f"{user}.env") if user else {}
         done = subprocess.run([self.binary, *words], cwd=self.folder, env={**self.environment, **login},
                               capture_output=True, text=True, timeout=300, check=False)
-        if done.returncode != 0:
+        if done.returncode != code:
             raise cluster.Failure(f"synod {' '.join(words)} exited with {done.returncode}: {done.stdout}{done.stderr}")
         return done.stdout
 
@@ -75,6 +78,16 @@ class Site:
         if report["changes"] or report["made"]:
             raise cluster.Failure(f"synod apply changed the cluster: {report}")
 
+    def check_record(self, written: str, outdated: Path) -> None:
+        """The current description still has the newest entry, and the record still tells that it has replaced the first."""
+        shutil.copytree(self.folder, outdated / "site")
+        for name in CHECKOUT:
+            shutil.copy(outdated / name, outdated / "site")
+        self.command("apply", str(outdated / "site"), "--prune", code=1)
+        self.check_cluster()
+        if (kept := Path(self.member.data, "applied").read_text()) != written:
+            raise cluster.Failure(f"synod apply changed its record from\n{written}to\n{kept}")
+
     def check_logins(self) -> None:
         for user in "root", "app", "auditor":
             if "stored" not in self.command("get", "app/key", "--timeout=60s", user=user):
@@ -82,7 +95,7 @@ class Site:
 
 
 def write(d: fixture.Deployment) -> None:
-    """Leaves `site` and `m1` in the deployment's folder."""
+    """Leaves `site`, `outdated` and `m1` in the deployment's folder."""
     with tempfile.TemporaryDirectory(dir="/tmp") as neutral:  # the *.env files contain its path
         site = Site(d, Path(neutral))
         host = urllib.parse.urlsplit(site.member.peer_url).hostname
@@ -90,6 +103,12 @@ def write(d: fixture.Deployment) -> None:
         site.command("init", ".")
         site.start()
         site.command("apply", ".", "--bootstrap")
+        Path(d.folder, "outdated").mkdir()
+        for name in CHECKOUT:
+            shutil.copy(site.folder / name, Path(d.folder, "outdated"))
+        replace(site.folder / "cluster.yaml", ", revoked/", "")
+        site.command("init", ".")
+        site.command("apply", ".", "--prune")
         site.command("put", "app/key", "stored", "--timeout=60s", user="app")
         d.stop()
         shutil.copytree(site.folder, Path(d.folder, "site"))
@@ -97,8 +116,11 @@ def write(d: fixture.Deployment) -> None:
 
 def check(d: fixture.Deployment) -> None:
     site = Site(d, Path(d.folder, "site").absolute())
+    record = Path(site.member.data, "applied").read_text() if "applied" in d.features else None
     site.start()
     site.check_cluster()
+    if record is not None:
+        site.check_record(record, Path(d.folder, "outdated").absolute())
     if changed := site.changed_by_init():
         raise cluster.Failure(f"synod init changed {sorted(changed)}")
     site.check_logins()

@@ -11,6 +11,7 @@ import functools
 import json
 import os
 import socket
+import subprocess
 import sys
 import tarfile
 from typing import Any
@@ -20,6 +21,7 @@ import cluster
 import fixture
 import fixture_data
 import fixture_init
+import jute
 from fixture import Deployment
 
 DIGEST_SLOTS = 256
@@ -37,6 +39,7 @@ class Plan:
     imported: bool = False  # its data comes from `synod import`, and it goes through `synod recover` between the parts
     low: bool = False  # bootstrapped without compression, and so at cluster version 1
     flags: tuple[str, ...] = ()
+    keeps_flags: bool = False  # the test opens it with these flags too
 
 
 FIRST_RELEASE = "78ddaf0"
@@ -58,15 +61,20 @@ PLANS = {
     "mencius": Plan(3, "mencius", ("keys",), killed=True),
     "fastpaxos": Plan(3, "fastpaxos", ("keys",)),
     "alarm": Plan(3, "multipaxos", ("keys", "alarm")),
-    "imported": Plan(1, "multipaxos", ("keys", "znodes"), imported=True),
+    "imported": Plan(1, "multipaxos", ("keys", "znodes", "consul", "imports"), backup=True, imported=True),
+    "skipped": Plan(3, "raft", ("keys", "skipped"), killed=True, low=True),
     "zstd": Plan(1, "multipaxos", ("keys",), low=True, flags=("--value-compression=on",)),
+    # With LZ4, its values would exceed the quota.
+    "zstd-quota": Plan(1, "multipaxos", ("large",), low=True, flags=("--value-compression=on", "--quota-backend-bytes=196KiB"),
+                       keeps_flags=True),
+    "uncompressed": Plan(1, "multipaxos", ("large", "uncompressed"), flags=("--value-compression=off",), keeps_flags=True),
     "consul": Plan(1, "multipaxos", ("keys", "consul"), killed=True, backup=True, low=True),
     "shards": Plan(1, "raft", ("shards",), backup=True, low=True),
     "expiry": Plan(1, "raft", ("keys", "expiry"), killed=True, backup=True),
     "archive-expiry": Plan(1, "multipaxos", ("keys", "expiry"), archive=True),
     "archive": Plan(1, "multipaxos", SERVICES, archive=True),
     "archive-consul": Plan(1, "raft", ("keys", "consul"), archive=True),
-    "init": Plan(1, "multipaxos", ("init",)),
+    "init": Plan(1, "multipaxos", ("init", "applied")),
 }
 
 
@@ -83,6 +91,22 @@ def import_part(d: Deployment, source: Deployment, part: str) -> None:
     d.command("import", origin.endpoint, "--once", *(["--resume"] if part == "log" else []), member=d.members[0])
     d.command("import", "zookeeper", f"127.0.0.1:{origin.zk_port}", "/" + part, "--once", "--digest", f"root:{fixture.PASSWORD}",
               member=d.members[0])
+    fixture_data.consul(origin, "PUT", f"kv/{part}/key", b"imported")
+    d.command("import", "consul", f"http://127.0.0.1:{origin.consul_port}", f"--prefix={part}/", member=d.members[0])
+    interrupt_import(d, source, fixture_data.UNFINISHED_IMPORTS[fixture_data.PARTS.index(part)])
+
+
+def interrupt_import(d: Deployment, source: Deployment, path: str) -> None:
+    """Kills an import of a znode while it follows its source, so that its record stays unfinished."""
+    origin = source.members[0]
+    with fixture_data.zookeeper(source, origin, {}, "writer") as call:
+        call("create", path, b"", jute.OPEN, 0)
+        call("close")
+    importer = d.run.spawn([d.run.binary, "import", "zookeeper", f"127.0.0.1:{origin.zk_port}", path, "--endpoints", d.members[0].endpoint],
+                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    cluster.wait_until(f"the import of {path}", lambda: path in fixture_data.read_znodes(d, d.members[0], {}), pause=0.2)
+    importer.kill()
+    importer.wait()
 
 
 def write_part(d: Deployment, part: str, notes: fixture_data.Notes) -> None:
@@ -153,7 +177,7 @@ def make_init(d: Deployment) -> None:
     fixture_init.write(d)
     with open(os.path.join(d.folder, "expected.json"), "w", encoding="ascii") as file:
         json.dump({"features": d.features}, file, indent=1)
-    pack(d, ["expected.json", "site", "m1"])
+    pack(d, ["expected.json", "site", "outdated", "m1"])
 
 
 def make(run: cluster.Run, version: str, name: str, plan: Plan) -> None:
@@ -183,6 +207,8 @@ def make(run: cluster.Run, version: str, name: str, plan: Plan) -> None:
     log_start = d.applied()
     write("log")
     expected = {"features": d.features, "notes": notes, "answers": [fixture_data.read(d, member, notes, names) for member in d.members]}
+    if plan.keeps_flags:
+        expected["flags"] = plan.flags
     if plan.backup:
         d.command("snapshot", "save", "backup.db", member=d.members[0])
     d.stop(kill=plan.killed)

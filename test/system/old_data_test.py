@@ -3,6 +3,7 @@
 
 Every member must give the answers that the program which wrote the fixture gave. Unless the fixture predates rollback support,
 its file formats and its cluster version must stay as they are. make_fixtures.py writes the fixtures in test/system/data/.
+A fixture that names flags is opened with them, and keeps its compression.
 A directory of `synod init` keeps its CAs, passwords and keys, and still manages its cluster (fixture_init.py).
 """
 import concurrent.futures
@@ -47,9 +48,44 @@ def compare(d: Deployment, when: str, notes: fixture_data.Notes, answers: list[d
         require_equal(f"{member.name} {when}", fixture_data.read(d, member, notes, list(wanted)), wanted)
 
 
+def rewrite_large_values(d: Deployment) -> None:
+    """The new values are compressed as the old ones were, so they need the same space."""
+    for key in fixture_data.LARGE_KEYS:
+        fixture_data.overwrite(d, key, fixture_data.large_value("rewritten"))
+    require_equal("alarms after rewriting the values", fixture_data.plain(d.call(d.members[0], "Alarm").alarms), [])
+
+
+def require_uncompressed(member: cluster.Member) -> None:
+    with open(fixture.newest_snapshot(member)[1], "rb") as file:
+        found = file.read().count(fixture_data.large_value("rewritten"))
+    require_equal("uncompressed values in the snapshot", found, len(fixture_data.LARGE_KEYS))
+
+
+def finish_imports(d: Deployment) -> None:
+    """The status warns of the interrupted imports. An import of the same path finds its own record, and ends only that."""
+    one, source = d.members[0], Deployment(d.run, d.name + "-source", 1, ["znodes"])
+
+    def status_warns() -> bool:
+        findings = json.loads(cluster.http_get(one.client_url + "/status.json", 30)[1])["verdict"]["findings"]
+        return any(finding["kind"] == "import unfinished" for finding in findings)
+
+    source.start()
+    for path in fixture_data.UNFINISHED_IMPORTS:
+        cluster.wait_until(f"the status warns of the import of {path}", status_warns, pause=0.1)
+        with fixture_data.zookeeper(source, source.members[0], {}, "writer") as call:
+            call("create", path, b"", jute.OPEN, 0)
+        d.command("import", "zookeeper", f"127.0.0.1:{source.members[0].zk_port}", path, "--once", "--overwrite", member=one)
+    cluster.wait_until("the status warns of no import", lambda: not status_warns(), pause=0.1)
+    source.stop()
+
+
 def continue_work(d: Deployment, notes: fixture_data.Notes) -> None:
-    """Uses the stored state that no read shows: delivery tokens, sequence numbers and the TTLs of znodes."""
+    """Uses the stored state that no read shows: delivery tokens, sequence numbers, the TTLs of znodes, and the paths of imports."""
     one = d.members[-1]
+    if "large" in d.features:
+        rewrite_large_values(d)
+    if "imports" in d.features:
+        finish_imports(d)
     for alarm in d.call(one, "Alarm").alarms:
         d.call(one, "Alarm", action=2, memberID=alarm.memberID, alarm=alarm.alarm)
     for stream, entry, token in notes.get("deliveries", []):
@@ -79,19 +115,22 @@ def write(d: Deployment, notes: fixture_data.Notes, names: list[str]) -> list[di
 
 def check_directories(d: Deployment, expected: dict[str, Any]) -> None:
     notes, answers = expected["notes"], expected["answers"]
-    d.start(fixture.NO_SNAPSHOT)
+    flags = expected.get("flags", [])
+    d.start(*flags, fixture.NO_SNAPSHOT)
     compare(d, "at the first start", notes, answers)
     continue_work(d, notes)
     answers = write(d, notes, list(answers[0]))
     d.stop(kill=True)
-    d.start(fixture.FREQUENT_SNAPSHOTS)
+    d.start(*flags, fixture.FREQUENT_SNAPSHOTS)
     compare(d, "after a crash", notes, answers)
     answers = write(d, notes, list(answers[0]))
     d.await_snapshots()
     d.stop()
+    if "uncompressed" in d.features:
+        require_uncompressed(d.members[0])
     if "formats" in expected:
         require_equal("file formats", [fixture.formats(member) for member in d.members], expected["formats"])
-    d.start()
+    d.start(*flags)
     compare(d, "after a start from a new snapshot", notes, answers)
 
 
