@@ -1,5 +1,7 @@
 /* Anti-entropy: makes the node in the catalog match the registry, and reports checks' results.
  *
+ * A step is one request, or the reports of several checks.
+ *
  * Invariant: one step runs at a time, and only a step adds or frees entries. A caller's change is a
  * step too, so a repair never undoes it. A write that takes effect after its step has timed out
  * moves the node's index, which starts another comparison. */
@@ -13,6 +15,7 @@
 #define RETRY_MS 5000U
 #define WARNING_MS 10000U
 #define TICK_MS 500U
+#define REPORTS_MAX 32U /* in one step; each takes a connection */
 
 void sync_wake(struct agent *agent)
 {
@@ -31,18 +34,15 @@ static void put(struct agent *agent, struct message message, answer_fn *done)
 {
     const struct entry *entry = agent->sync.entry;
     message.method = bytes_text("PUT");
-    if (message.token.size == 0)
-        message.token = entry != NULL ? entry_token(agent, entry) : agent_token(agent);
+    message.token = entry != NULL ? entry_token(agent, entry) : agent_token(agent);
     message.for_node = true;
     agent_request_start(agent_request_new(agent, &message, done, agent));
 }
 
-/* Ends the step. */
-static bool succeeded(struct agent *agent, const struct answer *answer)
+/* After a failure, the entry waits for the next comparison. It may be NULL. */
+static bool accepted(struct agent *agent, struct entry *entry, const struct answer *answer)
 {
     struct sync *sync = &agent->sync;
-    struct entry *entry = sync->entry;
-    sync_resume(agent);
     if (entry != NULL && (entry->removed || !entry->registered) && !entry->postponed)
         entry->refused = answer->status != 200;
     if (answer->status == 200)
@@ -62,6 +62,14 @@ static bool succeeded(struct agent *agent, const struct answer *answer)
         sync->warning_ms = agent_now() + WARNING_MS;
     }
     return false;
+}
+
+/* Ends the step. */
+static bool succeeded(struct agent *agent, const struct answer *answer)
+{
+    struct entry *entry = agent->sync.entry;
+    sync_resume(agent);
+    return accepted(agent, entry, answer);
 }
 
 /* --- Comparing -------------------------------------------------------------------------------- */
@@ -267,21 +275,46 @@ static void register_entry(struct agent *agent, struct arena *arena, const struc
     }
 }
 
+/* Each report waits for a quorum, so those of many checks must not wait for each other. */
+struct reports {
+    uint32_t pending;
+    struct report {
+        struct reports *step;
+        struct entry *check;
+    } of[REPORTS_MAX];
+};
+
+static bool needs_report(const struct entry *entry)
+{
+    return entry->unreported && entry->reportable;
+}
+
+static bool needs_repair(const struct entry *entry)
+{
+    return (entry->removed || !entry->registered) && !entry->postponed;
+}
+
 static void on_reported(void *owner, const struct answer *answer)
 {
-    struct agent *agent = owner;
-    struct entry *check = agent->sync.entry;
+    const struct report *report = owner;
+    struct agent *agent = answer->agent;
+    struct entry *check = report->check;
     bool own_token = bytes_equal(answer->message->token, entry_token(agent, check));
     if (answer->status == 403 || (own_token && answer->status == 200))
         check->denied = own_token && answer->status == 403;
-    check->reportable = succeeded(agent, answer);
+    check->reportable = accepted(agent, check, answer);
     check->unreported |= !check->reportable && check->measured;
+    if (--report->step->pending > 0)
+        return;
+    mem_free(agent->mem, report->step, sizeof *report->step);
+    sync_resume(agent);
 }
 
 /* A failure that the check's token may not report is sent with the agent's, or a dead service would
  * stay in DNS. */
-static void report(struct agent *agent, struct arena *arena, struct entry *check)
+static void send_report(struct agent *agent, struct arena *arena, struct report *report)
 {
+    struct entry *check = report->check;
     char storage[8 * CONSUL_OUTPUT_MAX];
     struct buffer body = buffer_over(storage, sizeof storage);
     struct json json = json_into(&body);
@@ -291,14 +324,30 @@ static void report(struct agent *agent, struct arena *arena, struct entry *check
     json_object_end(&json);
     check->unreported = false;
     list_move(&agent->entries, &check->link); /* a flapping check must not starve the others */
-    put(agent,
-        (struct message){.path = bytes_text("/v1/synod/report"),
-                         .query = url_with(arena, "check=", check->id),
-                         .token = check->denied && check->status != CONSUL_PASSING
-                                      ? agent_token(agent)
-                                      : BYTES_EMPTY,
-                         .body = buffer_bytes(&body)},
-        on_reported);
+    bool as_agent = check->denied && check->status != CONSUL_PASSING;
+    const struct message message = {.method = bytes_text("PUT"),
+                                    .path = bytes_text("/v1/synod/report"),
+                                    .query = url_with(arena, "check=", check->id),
+                                    .token =
+                                        as_agent ? agent_token(agent) : entry_token(agent, check),
+                                    .body = buffer_bytes(&body),
+                                    .for_node = true};
+    agent_request_start(agent_request_new(agent, &message, on_reported, report));
+}
+
+/* Reports this check, and those after it that need nothing else. */
+static void report_from(struct agent *agent, struct arena *arena, struct entry *first)
+{
+    struct reports *step = mem_zero(agent->mem, sizeof *step);
+    uint32_t count = 0;
+    for (struct list *at = &first->link; at != &agent->entries && count < REPORTS_MAX;
+         at = at->next) {
+        if (needs_report(entry_of(at)) && !needs_repair(entry_of(at)))
+            step->of[count++] = (struct report){step, entry_of(at)};
+    }
+    step->pending = count;
+    for (uint32_t i = 0; i < count; i++) /* the last answer frees the step */
+        send_report(agent, arena, &step->of[i]);
 }
 
 static void warn_of_stray(struct agent *agent, const char *obstacle)
@@ -417,12 +466,11 @@ static bool repair_entry(struct agent *agent, struct arena *arena, enum stage st
             continue;
         bool differs = entry->removed || !entry->registered;
         entry->postponed = entry->postponed || (differs && waits_for_service(agent, entry));
-        bool repairs = differs && !entry->postponed;
-        if (!repairs && !(entry->unreported && entry->reportable))
+        if (!needs_repair(entry) && !needs_report(entry))
             continue;
         agent->sync.entry = entry;
-        if (!repairs)
-            report(agent, arena, entry);
+        if (!needs_repair(entry))
+            report_from(agent, arena, entry);
         else if (entry->removed)
             deregister(agent, arena, entry->kind, entry->id);
         else
