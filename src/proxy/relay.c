@@ -39,7 +39,8 @@ struct relay {
     uint64_t changes;          /* the route's `changes` when the request was sent */
     uint64_t retry_ms;         /* not resent to the same cluster before this time */
     enum refusal refusal;      /* with which that cluster has said that it changed nothing */
-    struct buffer unconfirmed; /* a stream's next message for an etcd, during `round` */
+    struct buffer unconfirmed; /* a stream's next messages for an etcd, during `round` */
+    struct buffer later;       /* those that have arrived since, and need another round */
     size_t held;               /* bytes of the input budget */
     uint64_t received;         /* bytes of the response */
     uint64_t granted;          /* bytes by which the member's window has been opened */
@@ -107,12 +108,26 @@ static bool relay_add(struct relay *relay, struct bytes message)
     return at != NULL;
 }
 
+static void await_round(struct relay *relay)
+{
+    relay->round = route_ask(&relay->proxy->route);
+    relay->deadline_ms = 0;
+    relay_wait(relay);
+}
+
 static void send_confirmed(struct relay *relay)
 {
-    relay->confirming = false;
-    if (relay_add(relay, buffer_bytes(&relay->unconfirmed)))
-        grpc_call_push(&relay->out, false);
+    for (struct reader r = reader_of(buffer_bytes(&relay->unconfirmed)); reader_left(&r) > 0;) {
+        if (!relay_add(relay, read_sized(&r)))
+            return;
+    }
     buffer_release(&relay->unconfirmed);
+    relay->unconfirmed = relay->later;
+    buffer_init(&relay->later, relay->proxy->mem, INT32_MAX);
+    relay->confirming = relay->unconfirmed.size > 0;
+    if (relay->confirming)
+        await_round(relay);
+    grpc_call_push(&relay->out, relay->half_closed && !relay->confirming);
 }
 
 /* The messages of a stream are not kept, so its client must open it again after a move. */
@@ -168,11 +183,10 @@ static void on_sent(struct grpc_call *out)
 {
     struct relay *relay = out->owner;
     relay->forgotten = true;
-    if (relay->confirming)
-        return;
-    (void)call_hold_input(relay->call, 0, relay->held);
-    relay->held = 0;
-    if (relay->call->busy)
+    size_t unsent = relay->unconfirmed.size + relay->later.size;
+    (void)call_hold_input(relay->call, unsent, relay->held);
+    relay->held = unsent;
+    if (relay->call->busy && unsent < UNSENT_HIGH)
         call_resume(relay->call);
 }
 
@@ -355,6 +369,7 @@ static struct relay *relay_new(struct call *call, struct bytes message)
     list_init(&relay->waiting);
     list_init(&relay->blocked);
     buffer_init(&relay->unconfirmed, proxy->mem, INT32_MAX);
+    buffer_init(&relay->later, proxy->mem, INT32_MAX);
     grpc_call_init(&relay->out);
     relay->out.owner = relay;
     relay->out.on_end = on_end;
@@ -384,18 +399,20 @@ void relay_message(struct call *call, struct bytes message)
         return;
     }
     /* A frozen etcd still answers reads and renewals after the switch. So each message waits until
-     * the cluster has confirmed that it has not taken over. */
+     * the cluster has confirmed that it has not taken over. A stream's messages share those rounds.
+     */
     bool confirm = relay->proxy->route.etcd != NULL;
-    call->busy = call_method(call)->duplex && (confirm || relay->held >= UNSENT_HIGH);
-    relay->confirming = confirm && !first;
-    if (relay->confirming)
-        buffer_append(&relay->unconfirmed, message);
-    else if (!relay_add(relay, message))
+    call->busy = call_method(call)->duplex && ((confirm && first) || relay->held >= UNSENT_HIGH);
+    if (relay->confirming) {
+        buffer_sized(&relay->later, message);
+    } else if (confirm && !first) {
+        buffer_sized(&relay->unconfirmed, message);
+        relay->confirming = true;
+        await_round(relay);
+    } else if (!relay_add(relay, message)) {
         return;
-    if (confirm) {
-        relay->round = route_ask(&relay->proxy->route);
-        relay->deadline_ms = 0;
-        relay_wait(relay);
+    } else if (confirm) {
+        await_round(relay);
     } else if (first) {
         relay_start(relay);
     } else {
@@ -413,7 +430,8 @@ void relay_half_closed(struct call *call)
     if (strcmp(call_method(call)->name, "Watch") == 0)
         return; /* events keep coming, but a member of release 0.2 would end the stream */
     relay->half_closed = true;
-    grpc_call_push(&relay->out, true);
+    if (!relay->confirming)
+        grpc_call_push(&relay->out, true);
 }
 
 void relay_over(struct call *call)
@@ -422,6 +440,7 @@ void relay_over(struct call *call)
     list_remove(&relay->waiting);
     list_remove(&relay->blocked);
     buffer_release(&relay->unconfirmed);
+    buffer_release(&relay->later);
     grpc_call_release(&relay->out);
     relay->proxy->lent -= relay->loan;
     (void)call_hold_input(call, 0, relay->held);

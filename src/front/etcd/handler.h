@@ -49,6 +49,12 @@ uint64_t watch_events_size(const struct watch_batch *batch);
 /* The encoding of the events from `from` up to, but excluding, `to`. */
 struct bytes watch_events_encoded(const struct watch_events *events, uint32_t from, uint32_t to);
 
+/* --- keep_alive.c: the handlers of LeaseKeepAlive ----------------------------------------------*/
+
+void keep_alive_request(struct call *call, const void *message);
+void keep_alive_half_closed(struct call *call);
+void keep_alive_over(struct call *call);
+
 /* --- The services ------------------------------------------------------------------------------*/
 
 /* How a read knew that the local state was fresh enough. */
@@ -100,6 +106,8 @@ void watch_on_drop_timer(struct timer *timer);
 void lock_metrics_write(struct front *front, struct buffer *out);
 /* The command that grants a lease; `id` 0 chooses a new ID. The TTL is raised to the minimum. */
 struct command lease_grant_command(const struct call *call, int64_t id, int64_t ttl);
+/* REFUSAL_PREFIX_MOVING while this cluster is still receiving its keys and leases. */
+enum refusal lease_receiving(const struct call *call);
 /* Calls `then` once the local state is as fresh as this kind of read requires. `covered`: it is
  * within --local-read-prefix. */
 void when_readable(struct call *call, bool serializable, bool covered, call_then_fn then);

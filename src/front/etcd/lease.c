@@ -1,5 +1,6 @@
 /* etcd's Lease service. Grants and revocations are replicated writes. Only one member, the lessor,
- * knows a lease's remaining time, so renewals and TTL queries are forwarded to it. */
+ * knows a lease's remaining time, so renewals (keep_alive.c) and TTL queries are forwarded to it.
+ */
 #include "front/etcd/handler.h"
 #include "store/import_leases.h"
 
@@ -53,66 +54,12 @@ static void call_lease_revoke(struct call *call, const void *message)
         call_submit(call, &command, reply_done);
 }
 
-/* --- Keep alive -------------------------------------------------------------------------------*/
+/* --- Queries ---------------------------------------------------------------------------------- */
 
-static enum refusal receiving(const struct call *call)
+enum refusal lease_receiving(const struct call *call)
 {
     return fence_receiving(front_machine(call->front)) ? REFUSAL_PREFIX_MOVING : REFUSAL_NONE;
 }
-
-struct keep_alive {
-    int64_t id;
-    int64_t revision; /* when the renewal was asked for */
-    int64_t ttl;
-};
-
-static void send_renewed(struct call *call)
-{
-    const struct keep_alive *renewal = call->state;
-    Etcdserverpb__LeaseKeepAliveResponse reply = ETCDSERVERPB__LEASE_KEEP_ALIVE_RESPONSE__INIT;
-    reply.id = renewal->id;
-    reply.ttl = renewal->ttl;
-    send_at(call, &reply.base, renewal->revision);
-    call_resume(call);
-}
-
-static void on_renewal_confirmed(struct call *call)
-{
-    if (call_read_holds(call))
-        send_renewed(call);
-}
-
-/* The lessor does not know a proxy's prefix. Its answer holds only if a later read shows that the
- * prefix has not moved; the server checks that after every read. */
-static void on_renewed(struct call *call, const struct result *result)
-{
-    struct keep_alive *renewal = call->state;
-    renewal->ttl = LEASE_RESULT(result)->ttl;
-    if (call->stream.scoped)
-        call_when_fresh_urgent(call, on_renewal_confirmed);
-    else
-        send_renewed(call);
-}
-
-/* Renewals run one at a time and are answered in order. An expired lease gets TTL 0, which is not
- * an error. */
-static void call_lease_keep_alive(struct call *call, const void *message)
-{
-    struct front *front = call->front;
-    const Etcdserverpb__LeaseKeepAliveRequest *request = message;
-    if (!call_passes(call, access_lease(call, request->id, PERMISSION_WRITE)) ||
-        !call_passes(call, receiving(call)))
-        return;
-    if (call->state == NULL)
-        (void)call_state(call, sizeof(struct keep_alive));
-    struct keep_alive *renewal = call->state;
-    renewal->id = request->id;
-    renewal->revision = store_revision(front_store(front));
-    call->busy = true;
-    lease_renew(front->replica, call_when_applied(call, on_renewed), request->id);
-}
-
-/* --- Queries ---------------------------------------------------------------------------------- */
 
 struct time_to_live {
     int64_t id;
@@ -147,7 +94,8 @@ static void on_query_confirmed(struct call *call)
         reply_time_to_live(call);
 }
 
-/* As on_renewed. */
+/* The lessor does not know a proxy's prefix. Its answer holds only if a later read shows that the
+ * prefix has not moved; the server checks that after every read. */
 static void on_queried(struct call *call, const struct result *result)
 {
     struct time_to_live *query = call->state;
@@ -173,7 +121,7 @@ static void on_keys_fresh(struct call *call)
 static void call_lease_time_to_live(struct call *call, const void *message)
 {
     const Etcdserverpb__LeaseTimeToLiveRequest *request = message;
-    if (!call_passes(call, receiving(call)))
+    if (!call_passes(call, lease_receiving(call)))
         return;
     struct time_to_live *query = call_state(call, sizeof *query);
     query->id = request->id;
@@ -204,7 +152,8 @@ static void call_lease_leases(struct call *call, struct bytes message)
 
 const struct method lease_methods[] = {
     {"LeaseKeepAlive", "/v3/lease/keepalive", ACCESS_ASKED, .stream = true, .duplex = true,
-     .request = call_lease_keep_alive},
+     .bursts = true, .request = keep_alive_request, .half_closed = keep_alive_half_closed,
+     .over = keep_alive_over},
     {"LeaseGrant", "/v3/lease/grant", ACCESS_ASKED, .request = call_lease_grant},
     {"LeaseRevoke", "/v3/lease/revoke", ACCESS_ASKED, .unlimited = true,
      .request = call_lease_revoke, .old_route = "/v3/kv/lease/revoke"},

@@ -240,17 +240,30 @@ static void fail_compressed(struct rpc *rpc)
                 "grpc: Decompressor is not installed for grpc-encoding \"%s\"", rpc->encoding);
 }
 
-/* Gives a message to the core. The next message of a stream waits until the core asks for it. */
+static enum io_event event_of(const struct rpc *rpc, struct bytes message)
+{
+    const struct stream *stream = &rpc->call.stream;
+    if (framing_compressed(&rpc->framing))
+        return EVENT_COMPRESSED;
+    if (stream->burst > 0 && message.size <= CALL_STATE_INLINE && !input_full(stream->session))
+        return EVENT_BURST;
+    return EVENT_MESSAGE;
+}
+
+/* Gives a message to the core. Except within a burst, the next message of a stream waits until the
+ * core asks for it. */
 static void deliver(struct rpc *rpc, struct bytes message)
 {
     struct stream *stream = &rpc->call.stream;
-    if (method_takes_several(stream->method))
+    enum io_event event = event_of(rpc, message);
+    if (event == EVENT_BURST)
+        stream->burst--;
+    else if (method_takes_several(stream->method))
         stream->held = true;
     else
         stream->taken = true;
     io_count(io_of(rpc), stream->method, METHOD_RECEIVED, 1);
-    stream_emit(stream, framing_compressed(&rpc->framing) ? EVENT_COMPRESSED : EVENT_MESSAGE,
-                message);
+    stream_emit(stream, event, message);
     if (stream->taken)
         input_release(rpc);
 }

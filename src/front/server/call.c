@@ -246,11 +246,12 @@ void call_message(struct call *call, struct bytes message)
 {
     call_open_meter(call, message.size);
     bool guarded = !call_method(call)->anytime;
-    bool early = guarded && call_readable(call) == STATUS_CATCHING_UP;
+    bool may_wait = !call->in_burst; /* the first message of a call is never in a burst */
+    bool early = may_wait && guarded && call_readable(call) == STATUS_CATCHING_UP;
     if (call->finished || (guarded && !early && !call_require_store(call)))
         return;
     /* An early call is admitted after its read, when the users and the fence are known. */
-    early = early || access_token_is_ahead(call);
+    early = early || (may_wait && access_token_is_ahead(call));
     enum refusal refusal = early ? REFUSAL_NONE : call_admitted(call);
     if (refusal == REFUSAL_PREFIX_MOVED && call->state != NULL &&
         call_method(call)->fenced != NULL) {
@@ -270,7 +271,7 @@ void call_message(struct call *call, struct bytes message)
     } else {
         call_handle(call, message);
     }
-    if (method_takes_several(call_method(call)) && !call->busy)
+    if (method_takes_several(call_method(call)) && !call->busy && !call->in_burst)
         call_next(call);
 }
 
@@ -292,6 +293,11 @@ void call_on_event(struct call *call, enum io_event event, struct bytes bytes)
         break;
     case EVENT_MESSAGE:
         call_message(call, bytes);
+        break;
+    case EVENT_BURST:
+        call->in_burst = true;
+        call_message(call, bytes);
+        call->in_burst = false;
         break;
     case EVENT_COMPRESSED:
         decompress_message(call, bytes);

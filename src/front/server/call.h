@@ -22,6 +22,7 @@ struct call {
     bool set_aside;    /* it is in one of the latter three */
     bool confirmed;    /* its last replica request was a read, and any later state may answer it */
     bool busy;         /* further messages wait for call_resume */
+    bool in_burst;     /* the next message follows the current one, even if it is `busy` */
     bool backlogged;   /* further messages wait until the client reads its output */
     bool finished;     /* for the handlers; the I/O thread may still be sending */
     bool over;         /* method->over has run */

@@ -225,6 +225,7 @@ struct stream {
 
     _Atomic bool awaits_input; /* raw: the core holds the first part of a large request */
     bool held;                 /* a message is with the core, and the next one must wait */
+    uint8_t burst;             /* how many more messages need not wait (method.bursts) */
     bool taken;                /* a unary call has its message */
     bool known;                /* the core has had an event for it */
     bool gone;                 /* closed, and waiting for the core to release it */

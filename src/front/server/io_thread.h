@@ -71,6 +71,7 @@ enum io_event {
     EVENT_NEEDS_LEADER, /* the call requires a leader */
     EVENT_MESSAGE,      /* a message from the client */
     EVENT_COMPRESSED,   /* the same, compressed */
+    EVENT_BURST,        /* a message after which the next one follows without ACTION_NEXT */
     EVENT_HALF_CLOSED,  /* the client sends no more */
     EVENT_TAKEN,        /* credit: the transport has taken io_event_size bytes of output */
     EVENT_DELIVERING,   /* the socket has a backlog, and the client is receiving it */

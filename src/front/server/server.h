@@ -69,12 +69,17 @@ enum access {
 #define FRONT_CALLS_MAX 262144U /* beyond that and the reserve, HTTP/2 resets new streams */
 
 /* The handlers of one kind of call. */
+#define METHOD_BURST_MAX 128U
+
 struct method {
     const char *name;
     const char *route; /* a path under which the API also offers the method, or NULL */
     enum access access;
-    bool stream;   /* more than one message in at least one direction */
-    bool duplex;   /* more than one message in both directions */
+    bool stream; /* more than one message in at least one direction */
+    bool duplex; /* more than one message in both directions */
+    /* Its small messages arrive in bursts of up to METHOD_BURST_MAX, without a loop iteration or a
+     * round trip between the threads for each. The handler may set `busy` only at the last one. */
+    bool bursts;
     bool download; /* a stream whose messages are useless unless all of them arrive */
     bool waits;    /* one request, whose response may take arbitrarily long */
     /* The request waits until the local state is linearizable, and is authorized on that state. A

@@ -379,6 +379,7 @@ void stream_run_action(struct stream *stream, const struct mail *action, struct 
         break;
     case ACTION_NEXT:
         stream->held = false;
+        stream->burst = stream->method->bursts ? METHOD_BURST_MAX - 1 : 0;
         if (!stream->finished)
             stream->ops->next(stream);
         break;

@@ -403,6 +403,23 @@ static void no_secondary_way_leads_past_a_permission(void **state)
     assert_denied(put_as(g.rig, g.u1, "a", 7, false));
     assert_denied(call_as(g.rig, g.u1, "/etcdserverpb.Lease/LeaseRevoke", &revoke.base));
     assert_denied(call_as(g.rig, g.u1, "/etcdserverpb.Lease/LeaseKeepAlive", &renew.base));
+
+    /* The refusal ends the stream only after the renewals before it, and nothing follows it. */
+    Etcdserverpb__LeaseKeepAliveRequest missing = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+    missing.id = 12345;
+    g.rig->replica->hold = true;
+    struct exchange *stream = rig_begin(g.rig, "/etcdserverpb.Lease/LeaseKeepAlive", "token", g.u1);
+    rig_send(stream, &missing.base);
+    rig_send(stream, &renew.base);
+    rig_send(stream, &missing.base);
+    rig_turn(g.rig);
+    assert_false(stream->closed);
+    g.rig->replica->hold = false;
+    fake_replica_release_one(g.rig->replica);
+    assert_true(list_empty(&g.rig->replica->held));
+    rig_turn(g.rig);
+    assert_true(stream->body.size > 0);
+    assert_int_equal(stream->grpc_status, GRPC_PERMISSION_DENIED);
     assert_fine(call_as(g.rig, g.u1, "/etcdserverpb.Lease/LeaseTimeToLive", &ask.base));
     ask.keys = true;
     assert_denied(call_as(g.rig, g.u1, "/etcdserverpb.Lease/LeaseTimeToLive", &ask.base));

@@ -108,6 +108,68 @@ static void a_renewal_that_comes_while_others_wait_queues_up_behind_them(void **
     rig_close(rig);
 }
 
+static void a_bounded_number_of_renewals_is_in_flight(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_open();
+    rig->replica->hold = true;
+    struct exchange *stream = rig_begin(rig, LEASE "LeaseKeepAlive", NULL, NULL);
+    Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+    for (request.id = 1; request.id <= 6000; request.id++)
+        rig_send(stream, &request.base);
+    rig_end(stream);
+    rig_turn(rig);
+    assert_in_range(rig->replica->submitted, 4096, 4096 + METHOD_BURST_MAX);
+    for (int i = 0; i < 10; i++) {
+        fake_replica_release(rig->replica);
+        rig_turn(rig);
+    }
+    for (int64_t id = 1; id <= 6000; id++)
+        assert_kept(stream, id, 0);
+    assert_int_equal(stream->grpc_status, 0);
+    rig_close(rig);
+}
+
+static void a_renewal_that_is_done_early_waits_for_those_before_it(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_open();
+    rig->replica->hold = true;
+    struct exchange *stream = rig_begin(rig, LEASE "LeaseKeepAlive", NULL, NULL);
+    Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+    for (request.id = 1; request.id <= 3; request.id++)
+        rig_send(stream, &request.base);
+    rig_turn(rig);
+    list_move(&rig->replica->held, rig->replica->held.next); /* 1 is done last */
+    fake_replica_release_one(rig->replica);
+    fake_replica_release_one(rig->replica);
+    rig_turn(rig);
+    assert_int_equal(stream->body.size, 0);
+    fake_replica_release_one(rig->replica);
+    rig_turn(rig);
+    for (int64_t id = 1; id <= 3; id++)
+        assert_kept(stream, id, 0);
+    rig_close(rig);
+}
+
+static void a_reset_stream_cancels_its_renewals(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_open();
+    rig->replica->hold = true;
+    struct exchange *stream = rig_begin(rig, LEASE "LeaseKeepAlive", NULL, NULL);
+    Etcdserverpb__LeaseKeepAliveRequest request = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+    for (request.id = 1; request.id <= 100; request.id++)
+        rig_send(stream, &request.base);
+    rig_turn(rig);
+    assert_true(rig->front->input_bytes > 0);
+    rig_reset(stream);
+    rig_turn(rig);
+    assert_int_equal(rig->front->input_bytes, 0);
+    fake_replica_release(rig->replica);
+    rig_close(rig);
+}
+
 static void the_time_to_live_of_a_missing_lease_is_minus_one(void **state)
 {
     (void)state;
@@ -539,6 +601,9 @@ int main(void)
         cmocka_unit_test(leases_are_granted_with_the_least_time_or_more),
         cmocka_unit_test(renewals_are_answered_in_order_and_a_missing_lease_with_zero),
         cmocka_unit_test(a_renewal_that_comes_while_others_wait_queues_up_behind_them),
+        cmocka_unit_test(a_bounded_number_of_renewals_is_in_flight),
+        cmocka_unit_test(a_renewal_that_is_done_early_waits_for_those_before_it),
+        cmocka_unit_test(a_reset_stream_cancels_its_renewals),
         cmocka_unit_test(the_time_to_live_of_a_missing_lease_is_minus_one),
         cmocka_unit_test(status_names_what_is_wrong),
         cmocka_unit_test(a_learner_has_no_vote_and_that_is_no_error),

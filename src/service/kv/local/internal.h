@@ -52,8 +52,10 @@ struct lessor {
     bool held;               /* no lease expires: keys are still moving in from another cluster */
     bool warned;             /* that checkpoints stay off */
 
-    struct list asks; /* renewals and queries that are not in a read round */
-    uint64_t ask_next;
+    struct list asks; /* renewals and queries that wait to be dispatched */
+    struct list sent; /* those that the lessor has yet to answer, in the order of their ids */
+    uint64_t ask_salt;
+    uint32_t ask_number;
     uint64_t ask_retry_ns; /* none is dispatched before */
     uint64_t ask_again_ns; /* all are repeated then, because messages may be lost */
     uint32_t remote_count; /* asks of other members that are pending here */

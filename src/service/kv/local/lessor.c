@@ -20,9 +20,10 @@ static void *lessor_open(struct replica *replica, const struct local_config *con
     *l = (struct lessor){.replica = replica,
                          .mem = replica_mem(replica),
                          .config = *config,
-                         .ask_next = replica_random(replica) | 1};
+                         .ask_salt = replica_random(replica)};
     heap_init(&l->due, l->mem);
     list_init(&l->asks);
+    list_init(&l->sent);
     list_init(&l->checkpoints);
     timers_adopt(l);
     return l;
@@ -54,13 +55,14 @@ static void on_notice(void *state, enum replica_notice notice)
 static void stop(void *state)
 {
     struct lessor *l = state;
+    asks_reset(l);
     requests_fail(l->replica, &l->asks, TIME_NEVER, STATUS_STOPPED);
 }
 
 static void lessor_close(void *state)
 {
     struct lessor *l = state;
-    ensure(list_empty(&l->asks) && l->remote_count == 0);
+    ensure(list_empty(&l->asks) && list_empty(&l->sent) && l->remote_count == 0);
     timers_clear(l);
     heap_release(&l->due);
     mem_free(l->mem, l, sizeof *l);

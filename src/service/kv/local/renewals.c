@@ -3,10 +3,11 @@
  * to it.
  *
  * An ask uses its request's scratch fields: `subject` is the lease, `index` says whether to renew,
- * and `sequence` is the id under which it was sent, or 0. */
+ * and `sequence` is the id under which it was sent. */
 #include "service/kv/local/internal.h"
 
 #define ASK_AGAIN_NS SECOND
+#define NUMBER_BITS 24 /* the top of an id, which counts the asks */
 #define REMOTE_ASKS_MAX 100000u
 
 /* The body of a message to or from the lessor (doc/formats/message.md). */
@@ -62,7 +63,6 @@ static void ask_begin(struct lessor *l, struct request *request, int64_t id, boo
         return;
     request->subject = id;
     request->index = renew;
-    request->sequence = 0;
     list_push(&l->asks, &request->link);
     l->ask_retry_ns = 0;
 }
@@ -110,7 +110,6 @@ static void on_confirmed(struct replica *r, struct request *request)
     if (!replica_is_lessor(r) || ending || clearing) {
         if (replica_is_lessor(r) && !ending)
             checkpoint_clear(l, timer);
-        request->sequence = 0;
         list_push(l->asks.next, &request->link); /* in front: it has waited longest */
         l->ask_retry_ns = replica_now(r) + 5 * MILLISECOND;
         return;
@@ -152,19 +151,36 @@ static void on_question(struct lessor *l, uint16_t from, const struct lease_mess
 
 /* --- On the way to the lessor ---------------------------------------------------------------- */
 
+/* The clock keeps an id new after a revert of the memory. */
+static uint64_t next_id(struct lessor *l)
+{
+    uint64_t number = ++l->ask_number;
+    return number << (64 - NUMBER_BITS) |
+           hash_u64(l->ask_salt + replica_now(l->replica)) >> NUMBER_BITS;
+}
+
+/* Answers mostly arrive in order, so the search is short. That includes the second answer to a
+ * repeated question, whose id precedes all that are pending. */
+static struct request *sent_find(struct lessor *l, uint64_t id)
+{
+    list_each (at, &l->sent) {
+        struct request *request = container_of(at, struct request, link);
+        if ((int64_t)(request->sequence - id) >= 0)
+            return request->sequence == id ? request : NULL;
+    }
+    return NULL;
+}
+
 static void on_answer(struct lessor *l, const struct lease_message *message)
 {
-    list_each (at, &l->asks) {
-        struct request *request = container_of(at, struct request, link);
-        if (request->sequence != message->id || request->subject != message->lease.id)
-            continue;
-        if (message->found) {
-            ask_finish(request, message->lease);
-        } else {
-            request->sequence = 0;
-            l->ask_retry_ns = replica_now(l->replica) + 10 * MILLISECOND;
-        }
+    struct request *request = sent_find(l, message->id);
+    if (request == NULL || request->subject != message->lease.id)
         return;
+    if (message->found) {
+        ask_finish(request, message->lease);
+    } else {
+        asks_reset(l);
+        l->ask_retry_ns = replica_now(l->replica) + 10 * MILLISECOND;
     }
 }
 
@@ -188,10 +204,11 @@ static void ask_send(struct lessor *l, const struct request *request)
     send_message(l, replica_lessor(l->replica).node, false, question);
 }
 
+/* They are the oldest, so they go to the front. */
 void asks_reset(struct lessor *l)
 {
-    list_each (at, &l->asks)
-        container_of(at, struct request, link)->sequence = 0;
+    list_splice(&l->sent, &l->asks);
+    list_splice(&l->asks, &l->sent);
 }
 
 /* A repeated question keeps its id, so that a late answer to the first one counts. */
@@ -202,11 +219,8 @@ static void asks_repeat(struct lessor *l)
         asks_reset(l);
         return;
     }
-    list_each (at, &l->asks) {
-        const struct request *request = container_of(at, struct request, link);
-        if (request->sequence != 0)
-            ask_send(l, request);
-    }
+    list_each (at, &l->sent)
+        ask_send(l, container_of(at, struct request, link));
 }
 
 /* Sends each new ask where it can be answered: into a read round here, or to the lessor. */
@@ -214,14 +228,12 @@ static void asks_dispatch(struct lessor *l)
 {
     list_each (at, &l->asks) {
         struct request *request = container_of(at, struct request, link);
-        if (request->sequence != 0)
-            continue;
         if (replica_is_lessor(l->replica)) {
             list_remove(&request->link);
             replica_confirm(l->replica, request, on_confirmed);
         } else if (replica_lessor(l->replica).node != NODE_NONE) {
-            /* The id is odd, so never 0. The clock keeps it new after a revert of the memory. */
-            request->sequence = l->ask_next += 2 * (1 + replica_now(l->replica));
+            request->sequence = next_id(l);
+            list_move(&l->sent, &request->link);
             ask_send(l, request);
         }
     }
@@ -230,8 +242,9 @@ static void asks_dispatch(struct lessor *l)
 void asks_tick(struct lessor *l, uint64_t now)
 {
     bool repeat = time_for(&l->ask_again_ns, now, ASK_AGAIN_NS);
-    if (list_empty(&l->asks))
+    if (list_empty(&l->asks) && list_empty(&l->sent))
         return;
+    requests_fail(l->replica, &l->sent, now, STATUS_TIMEOUT);
     requests_fail(l->replica, &l->asks, now, STATUS_TIMEOUT);
     if (repeat)
         asks_repeat(l);
@@ -241,8 +254,8 @@ void asks_tick(struct lessor *l, uint64_t now)
 
 uint64_t asks_deadline(const struct lessor *l)
 {
-    if (list_empty(&l->asks))
+    if (list_empty(&l->asks) && list_empty(&l->sent))
         return TIME_NEVER;
-    uint64_t wake = requests_wake(&l->asks, l->ask_again_ns);
+    uint64_t wake = requests_wake(&l->asks, requests_wake(&l->sent, l->ask_again_ns));
     return l->ask_retry_ns > replica_now(l->replica) ? min_u64(wake, l->ask_retry_ns) : wake;
 }
