@@ -171,7 +171,9 @@ void synod_close(struct synod *client);
 /* Replies once a member is reached and the user has logged in. Other tasks do not require it. */
 struct synod_task *synod_connect(struct synod *client);
 
-/* For how many milliseconds the client has failed to connect, and why; 0 if it is connected.
+/* For how many milliseconds an outage has lasted, and why; 0 if there is none. In an outage, the
+ * client cannot connect, or a watch, follower or observer cannot resume. That happens when its
+ * member is cut off from the others, which the member notices after 3 election timeouts.
  * Watches and followers never give up by themselves once they have begun. Nor does a wait for a
  * lock, a job, a leader or a deletion, unless the client has never reached a member. */
 int64_t synod_outage_ms(struct synod *client, struct synod_error *ret_error);

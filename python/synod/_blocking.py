@@ -222,6 +222,14 @@ class Connection(_Block[aio.Connection]):
         """True once `close` has been called."""
         return self._inner.closed
 
+    @property
+    def outage(self) -> float:
+        """For how many seconds no member has been reachable, or a watch has been unable to resume; 0.0 otherwise.
+
+        A watch cannot resume while its member is cut off from the others. It keeps trying, and misses no change.
+        """
+        return self._inner.outage
+
     close = _blocking(aio.Connection.close)
     get = _blocking(aio.Connection.get)
     get_prefix = _blocking(aio.Connection.get_prefix)

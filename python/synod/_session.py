@@ -129,7 +129,7 @@ class Session:
         return _protobuf.decode(reply)
 
     def check_reachable(self) -> None:
-        """Raises UnavailableError if no member has been reachable for a whole timeout."""
+        """Raises UnavailableError if an outage has lasted for a whole timeout."""
         error = ffi.new("struct synod_error *")
         if self.invoke("outage_ms", error) >= self.timeout * 1000:
             raise error_from_c(error)

@@ -207,17 +207,33 @@ static const struct grpc_connection *worst_connection(const struct synod *client
     return worst != NULL ? worst : &client->home.connection;
 }
 
-int64_t synod_outage_ms(struct synod *client, struct synod_error *ret_error)
+int64_t client_unreachable_ms(struct synod *client, struct synod_error *ret_error)
 {
     int64_t ms = 0;
     report(ret_error, SYNOD_OK, 0, "");
-    if (client == NULL)
-        return 0;
     client_enter(client);
     const struct grpc_connection *connection = worst_connection(client);
     if (connection->failures > 0) {
         ms = (int64_t)(grpc_client_clock(&client->grpc) - connection->failed_ms) + 1;
         report(ret_error, SYNOD_UNAVAILABLE, GRPC_UNAVAILABLE, connection->error);
+    }
+    client_leave(client);
+    return ms;
+}
+
+int64_t synod_outage_ms(struct synod *client, struct synod_error *ret_error)
+{
+    report(ret_error, SYNOD_OK, 0, "");
+    if (client == NULL)
+        return 0;
+    client_enter(client);
+    int64_t ms = client_unreachable_ms(client, ret_error);
+    const struct synod_task *task = list_first(&client->stalled, struct synod_task, stalled);
+    if (task != NULL) {
+        if (ms == 0)
+            report(ret_error, SYNOD_UNAVAILABLE, GRPC_UNAVAILABLE, task->message);
+        ms =
+            (int64_t)max_u64((uint64_t)ms, grpc_client_clock(&client->grpc) - task->stalled_ms + 1);
     }
     client_leave(client);
     return ms;
@@ -473,6 +489,7 @@ struct synod *synod_open(const struct synod_config *config, struct synod_error *
     list_init(&client->ready);
     list_init(&client->notified);
     list_init(&client->leases);
+    list_init(&client->stalled);
     cluster_init(&client->home, client, &client->grpc.token);
     client->follows = true;
     if (!grpc_client_init(&client->grpc) || !configure(client, &chosen, ret_error) ||

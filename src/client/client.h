@@ -88,6 +88,7 @@ struct synod {
     struct list ready;    /* the user's that have a reply */
     struct list notified; /* for synod_notified */
     struct list leases;   /* the tasks that keep one alive */
+    struct list stalled;  /* streams that have broken and not resumed yet, the oldest first */
     uint64_t retries;     /* of any task; after one, another server may answer */
     uint64_t polled_ms;
     uint64_t renewed_ms; /* when one of those was last granted or renewed; 0: never */
@@ -104,6 +105,8 @@ struct synod {
 int client_sleep_ms(struct synod *client, uint64_t until_ms);
 /* Runs one loop iteration. If there is no work, it first waits for some until `until_ms`. */
 void client_run_once(struct synod *client, uint64_t until_ms);
+/* The part of synod_outage_ms in which no endpoint has accepted a connection. */
+int64_t client_unreachable_ms(struct synod *client, struct synod_error *ret_error);
 /* The cluster that the task was last sent to. It lives as long as the client. */
 struct synod_cluster *client_cluster_of(const struct synod_task *task);
 /* Makes a task that has not run yet begin at this cluster, unless either is NULL. Returns it. */

@@ -6,6 +6,9 @@
  * moves only if one of them has a leader and the member still has none. So a slow member is never
  * left, an election is only a delay, and calls that need no quorum work without one.
  *
+ * With one endpoint, only a stream starts that search. A load balancer may lead the scout to
+ * another member.
+ *
  * A member needs an election timeout to notice that it is cut off. The first write on a connection
  * therefore waits for a login or a linearizable read, the barrier.
  *

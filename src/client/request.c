@@ -14,6 +14,10 @@
 
 #define HARMLESS (SYNOD_CALL_READS | SYNOD_CALL_REPEATABLE) /* to send twice */
 #define RETRY_MS 50
+#define RETRY_MS_MAX 500 /* of a stream in a long outage */
+/* A stream without a first response counts as resumed once it has stayed open this long. A proxy
+ * holds a call for up to 5 s before it reports that it has no member. */
+#define RESUMED_MS 5500
 #define MOVING_RETRY_MS 20
 #define MOVING_ANSWER_MS 250 /* left for the last try, or the timeout would put it in doubt */
 #define LOGINS_MAX 2         /* for one request */
@@ -67,6 +71,7 @@ static void on_message(struct grpc_call *call, struct bytes message)
 void task_request_init(struct synod_task *task)
 {
     list_init(&task->received);
+    list_init(&task->stalled);
     grpc_call_init(&task->call);
     task->call.on_message = on_message;
     task->call.on_end = on_end;
@@ -194,6 +199,38 @@ bool task_log_in_again(struct synod_task *task)
     return true;
 }
 
+/* --- Outages of streams ---------------------------------------------------------------------- */
+
+/* A stream retries without end, so its user learns of an outage only from synod_outage_ms. */
+static void stall(struct synod_task *task, const struct grpc_status *status)
+{
+    if (task->method->resume == NULL)
+        return;
+    task_set_message(task, status->message);
+    if (list_empty(&task->stalled)) {
+        task->stalled_ms = task_now(task);
+        list_push(&task->client->stalled, &task->stalled);
+    }
+}
+
+/* It grows during an outage, because a client may have thousands of watches. */
+static uint64_t retry_pause_ms(const struct synod_task *task)
+{
+    uint64_t stalled_ms = list_empty(&task->stalled) ? 0 : task_now(task) - task->stalled_ms;
+    return min_u64(RETRY_MS + stalled_ms / 16, RETRY_MS_MAX);
+}
+
+/* The observer of an election gets no response while there is no candidate. */
+static void assume_resumed(struct synod_task *task)
+{
+    if (list_empty(&task->stalled) || task->state != REQUEST_SENT ||
+        (task->method->flags & SYNOD_CALL_WAITS) == 0)
+        return;
+    task->alarm_ms = task->sent_ms + RESUMED_MS;
+    if (task_now(task) >= task->alarm_ms)
+        list_remove(&task->stalled);
+}
+
 /* --- Deciding whether to retry --------------------------------------------------------------- */
 
 /* True if the request failed without a definite refusal, so that its outcome is open. */
@@ -246,7 +283,8 @@ static void handle_unanswered(struct synod_task *task, const struct grpc_status 
         task_end(task, SYNOD_UNAVAILABLE, status->code, status->message);
         return;
     }
-    task->retry_ms = round ? task_now(task) + RETRY_MS : 0;
+    stall(task, status);
+    task->retry_ms = round ? task_now(task) + retry_pause_ms(task) : 0;
     task->expired = 0;
     task_retry(task);
 }
@@ -287,7 +325,8 @@ static void handle_no_leader(struct synod_task *task, const struct grpc_status *
     }
     if (task->epoch == task->cluster->connection.epoch)
         failover_no_leader(&task->cluster->failover);
-    task->retry_ms = task_now(task) + RETRY_MS;
+    stall(task, status);
+    task->retry_ms = task_now(task) + retry_pause_ms(task);
     task_retry(task);
 }
 
@@ -355,6 +394,7 @@ static void handle_first(struct synod_task *task)
     struct list unclaimed;
     list_init(&unclaimed);
     list_move(&unclaimed, &reply->link);
+    list_remove(&task->stalled);
     task->answered = true;
     task->corrupt = 0;
     (task->method->handle != NULL ? task->method->handle : task_conclude)(task, reply);
@@ -438,7 +478,7 @@ static void send_now(struct synod_task *task)
     task->login = task->cluster->logins;
     task->slow_ms = 0;
     task->call.bound = (method->flags & HARMLESS) == 0;
-    task->call.needs_leader = (others && method->resume != NULL) || needs_quorum(task);
+    task->call.needs_leader = method->resume != NULL || needs_quorum(task);
     route_announce(task);
     if (method->path == NULL) {
         task_succeed(task);
@@ -510,10 +550,12 @@ void task_send(struct synod_task *task)
     }
     if (task->state == REQUEST_SENT && task->slow_ms != 0 && !half_read(task))
         expect_progress(task);
-    if (task->state != REQUEST_UNSENT || task_now(task) < task->retry_ms ||
-        (task->method->resume != NULL && task->unread > TASK_UNREAD_MAX / 2))
-        return;
-    send_when_ready(task, admitted);
+    if (task->state == REQUEST_UNSENT && task->method->resume != NULL &&
+        task->unread > TASK_UNREAD_MAX / 2)
+        list_remove(&task->stalled); /* it waits for its user */
+    else if (task->state == REQUEST_UNSENT && task_now(task) >= task->retry_ms)
+        send_when_ready(task, admitted);
+    assume_resumed(task);
 }
 
 /* --- Raw calls ------------------------------------------------------------------------------- */

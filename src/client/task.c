@@ -140,6 +140,7 @@ static void free_one(struct synod_task *task)
     list_remove(&task->run);
     list_remove(&task->ready);
     list_remove(&task->notified);
+    list_remove(&task->stalled);
     list_remove(&task->timer.link);
     pool_release(&task->pool);
     free(task);
@@ -155,15 +156,21 @@ void task_free(struct synod_task *task)
     free_one(task);
 }
 
-static void end_one(struct synod_task *task, enum synod_status status, int code, const char *why)
+void task_set_message(struct synod_task *task, const char *why)
 {
-    if (task->over)
-        return;
     snprintf(task->message, sizeof task->message, "%s", why[0] != '\0' ? why : "failed");
     for (char *at = task->message; *at != '\0'; at++) { /* server text may reach a terminal */
         if ((unsigned char)*at < ' ' && *at != '\n')
             *at = '?';
     }
+}
+
+static void end_one(struct synod_task *task, enum synod_status status, int code, const char *why)
+{
+    if (task->over)
+        return;
+    list_remove(&task->stalled);
+    task_set_message(task, why);
     task->end = (struct synod_reply){.status = task->in_doubt ? SYNOD_UNKNOWN : status,
                                      .grpc_code = code,
                                      .message = task->message,

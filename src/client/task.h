@@ -115,6 +115,8 @@ struct synod_task {
     size_t expired;   /* attempts with an expired token */
     bool in_doubt;    /* an attempt may have changed something */
     bool answered;
+    struct list stalled; /* in the client's list; `message` then has the reason */
+    uint64_t stalled_ms; /* since when */
 
     /* route.c */
     struct synod_cluster *cluster;
@@ -166,6 +168,7 @@ void task_conclude(struct synod_task *task, struct reply *reply);
 void task_keep(struct synod_task *task, struct reply *reply);
 /* Ends the task with an empty SYNOD_OK reply. */
 void task_succeed(struct synod_task *task);
+void task_set_message(struct synod_task *task, const char *why);
 /* Ends the task and its children. Only the first call sets the status. */
 void task_end(struct synod_task *task, enum synod_status status, int grpc_code, const char *why);
 /* Sends the notification that synod_notify asked for, if any. */
@@ -196,7 +199,7 @@ bool task_log_in_again(struct synod_task *task);
 void task_receive(struct synod_task *task);
 void task_send(struct synod_task *task);
 
-/* --- failover.c: only for a cluster with several addresses ----------------------------------- */
+/* --- failover.c ----------------------------------------------------------------------------- */
 void failover_init(struct failover *failover);
 /* After all connections are closed. */
 void failover_release(struct failover *failover);

@@ -8,7 +8,7 @@ import sys
 import cluster
 from python_client.rig import Rig
 
-PARTS = ["readme", "blocking", "asynchronous", "tasks", "misuse", "security", "partitions", "failures"]
+PARTS = ["readme", "blocking", "asynchronous", "tasks", "misuse", "security", "partitions", "cut_off", "distance", "failures"]
 
 
 def test(run):

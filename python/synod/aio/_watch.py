@@ -16,6 +16,7 @@ class Watch(Generic[T]):
 
     `await` or `async with` returns once a watch of keys has begun, so that it sees every later write. Iteration ends when
     the watch is closed. A slow reader loses nothing: beyond 4 MiB, the changes wait at the cluster.
+    While its member is unreachable or cut off, it keeps trying, and `Connection.outage` counts that time.
     """
 
     def __init__(self, call: Call, owner: object, read: Callable[[Any], list[T]], *, begun: bool) -> None:

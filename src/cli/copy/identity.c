@@ -225,6 +225,9 @@ static bool on_reply(void *owner, const struct synod_reply *reply)
         if (copier_good(c) && w->away)
             source_report_back(c->source);
         w->away = false;
+    } else if (w->away && away_ms == 0) { /* it has a leader again, on the same connection */
+        source_report_back(c->source);
+        w->away = false;
     }
     return copier_good(c) && (news ? take_events(w, reply) : watcher_hand_on(&w->watcher, reply));
 }

@@ -1,4 +1,5 @@
 /* synod watch: prints changes as they happen, until Ctrl-C. */
+#include "cli/follow.h"
 #include "cli/keys/keys.h"
 
 static const struct option flags[] = {
@@ -17,10 +18,10 @@ static const struct options_spec spec = {
     .arguments = "KEY [RANGE_END]",
     .description =
         "Prints one line per event: revision, put or delete, key, value. --json prints one\n"
-        "object per line. The watch resumes on another member after a failure. Stop it with\n"
-        "Ctrl-C.\n"
+        "object per line. The watch resumes on another member after a failure. While its\n"
+        "member has no leader, it prints a warning and keeps trying. Stop it with Ctrl-C.\n"
         "Exit codes: 0 stopped, 1 rejected or cancelled by the server, 2 usage error, 4 no\n"
-        "member has been reachable for --timeout.\n",
+        "member has been reachable for --timeout, or the watch could not begin.\n",
     .examples = "  synod watch config\n"
                 "  synod watch service/ --prefix --prev\n"
                 "  synod watch '' --prefix --rev 1            all history, then new changes\n"
@@ -71,8 +72,8 @@ enum exit_code watcher_run(struct session *session, const struct range *range,
                            void *owner)
 {
     struct watcher watcher = {&options->revision, on_events, owner};
-    return session_follow(session, watcher_start(session, range, options), false, watcher_hand_on,
-                          &watcher);
+    return follow_with_reports(session, watcher_start(session, range, options),
+                               FOLLOW_WHILE_REACHABLE, watcher_hand_on, &watcher);
 }
 
 struct printer {

@@ -1,6 +1,8 @@
 /* Helpers of `synod queue` and `synod topic`, and the verb `topic follow`. */
 #include "cli/stream/stream.h"
 
+#include "cli/follow.h"
+
 #include "service/stream/command.h"
 
 #include <stdlib.h>
@@ -113,5 +115,5 @@ enum exit_code stream_follow(struct session *session, const struct options *opti
         all || options_given(options, "from") ? options_string(options, "from") : NULL;
     struct synod_task *task =
         synod_follow(session->synod, synod_text(options->arguments[1]), after);
-    return session_follow(session, task, true, print_entries, &f);
+    return follow_with_reports(session, task, FOLLOW_ALWAYS, print_entries, &f);
 }
