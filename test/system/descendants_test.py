@@ -29,20 +29,21 @@ read -r line <&$0
 """
 ROLES = {"background", "session", "orphan", "nested", "guard", "command"}
 DAEMONS = {"session", "orphan", "nested"}
-KINDS = {"lock": "lock {} --ttl=6s", "elect": "elect {} me --ttl=6s", "close": "barrier close {} --ttl=6s",
-         "arrive": "barrier arrive {} --parties=1 --ttl=6s", "work": "queue work {} --hold=6s"}
+KINDS = {"lock": "lock {} --ttl={ttl}", "elect": "elect {} me --ttl={ttl}", "close": "barrier close {} --ttl={ttl}",
+         "arrive": "barrier arrive {} --parties=1 --ttl={ttl}", "work": "queue work {} --hold={ttl}"}
 
 
 class Holder:
     def __init__(self, run, member, kind, name, command=("bash", "-c", SCRIPT), roles=ROLES):
         self.member, self.name = member, name
+        ttl = "10s" if name.endswith("is-frozen") else "10m"  # so that no other story depends on an expiry
         flags = ["--endpoints", member.endpoint, "--timeout=60s"]
         if kind == "work":
             subprocess.run([run.binary, "queue", "push", name, "job", *flags], check=True, stdout=subprocess.DEVNULL)
         reading, self.release = os.pipe()
         program = os.open(run.binary, os.O_RDONLY)  # its directory may be closed to that user
         unprivileged = ["setpriv", f"--reuid={NOBODY}", "--pdeathsig=KILL"] if os.geteuid() == 0 else []
-        self.process = run.spawn([*unprivileged, f"/proc/self/fd/{program}", *KINDS[kind].format(name).split(), *flags,
+        self.process = run.spawn([*unprivileged, f"/proc/self/fd/{program}", *KINDS[kind].format(name, ttl=ttl).split(), *flags,
                                   "--", *command, str(reading)], pass_fds=[program, reading], stdout=subprocess.PIPE, text=True)
         os.close(program)
         os.close(reading)

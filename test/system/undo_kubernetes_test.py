@@ -17,6 +17,26 @@ def contents(kube, namespace):
             for name, item in kube.objects(f"{NAMESPACES}{namespace}/{kind}").items()}
 
 
+def elections(check, kube, storage):
+    leases, config_maps = "/apis/coordination.k8s.io/v1/namespaces/shop/leases", NAMESPACES + "shop/configmaps"
+
+    def lease(holder):
+        return {"metadata": {"name": "lock"}, "spec": {"holderIdentity": holder}}
+
+    def config_map(holder):
+        return {"metadata": {"name": "lock", "annotations": {"control-plane.alpha.kubernetes.io/leader": holder}}}
+    kube.insist("POST", leases, lease("ann"))
+    kube.insist("POST", config_maps, config_map("ann"))
+    storage.as_root("sh", "-c", "synod get /registry/leases/shop/lock --value-only | synod put /other/leases/shop/lock --file -")
+    then = time.time()
+    kube.insist("PATCH", leases + "/lock", lease("bob"))
+    kube.insist("PATCH", config_maps + "/lock", config_map("bob"))
+    storage.as_root("synod", "del", "/other/leases/shop/lock")
+    done = json.loads(storage.as_root("synod", "undo", "/", "--as-of", f"@{then:.3f}", "--match", "*/shop/lock", "--apply", "--json"))
+    check.equal("elections are skipped, also under another prefix", [key["action"] for key in done["keys"]], ["skip"] * 3)
+    check.equal("the Lease keeps its holder", json.loads(kube.insist("GET", leases + "/lock"))["spec"]["holderIdentity"], "bob")
+
+
 def test(run):
     check = cluster.Checks()
     folder = programs(run)
@@ -45,6 +65,7 @@ def test(run):
     check.equal("the namespace is active", json.loads(kube.insist("GET", NAMESPACES + "shop"))["status"]["phase"], "Active")
     check("a restored object can be changed", kube.attempt("PATCH", NAMESPACES + "shop/configmaps/item-1", {"data": {"key": "new"}}))
     check.equal("the other namespace is not reverted", contents(kube, "shop2"), other)
+    elections(check, kube, storage)
     check.finish()
 
 
