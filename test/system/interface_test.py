@@ -1,8 +1,9 @@
 #!/usr/bin/python3
-"""The public interface of earlier releases is still there.
+"""The documented interface of earlier releases is still there.
 
 interface/record/ lists it, one fact per line. Each collector in interface/ observes one part of a build.
-New facts pass; a recorded fact that is no longer observed fails. At a release, --record adds the new facts.
+New facts pass; a recorded fact that is no longer observed fails. At a release, --record adds the new facts that
+the release documents (interface/documented.py).
 The check runs each collector once, so a collector must wait for the state in which its facts show.
 """
 import os
@@ -10,6 +11,7 @@ import os
 import cluster
 from interface import c_library, commands, deployment, flags, members, protocol, python_module, record, shards, tools
 from interface.build import Build
+from interface.documented import Documentation
 
 PARTS = {"flags": flags, "commands": commands, "tools": tools, "members": members, "shards": shards, "deployment": deployment,
          "protocol": protocol, "c_library": c_library, "python_module": python_module}
@@ -23,17 +25,18 @@ def missing_facts(build, part):
     return recorded - PARTS[part].collect(build, recorded)
 
 
-def add_facts(build, part):
+def add_facts(build, documentation, part):
     """Only facts that every recording observes are recorded, so that the check does not depend on timing."""
     stable = set.intersection(*(PARTS[part].collect(build, record.read(part)) for _ in range(RECORDINGS)))
-    cluster.say(f"  {part}: {record.add(part, stable)} facts added")
+    cluster.say(f"  {part}: {record.add(part, set(filter(documentation.shows, stable)))} facts added")
 
 
 def test(run):
     build = Build(run, run.arguments.build or os.path.dirname(run.binary), discover=run.arguments.record)
     parts = run.arguments.part or list(PARTS)
     if run.arguments.record:
-        cluster.side_by_side([lambda part=part: add_facts(build, part) for part in parts], 570)
+        documentation = Documentation(build)
+        cluster.side_by_side([lambda part=part: add_facts(build, documentation, part) for part in parts], 570)
         build.discover = False
     check = cluster.Checks()
     for part, missing in zip(parts, cluster.side_by_side([lambda part=part: missing_facts(build, part) for part in parts], 570)):
@@ -46,5 +49,5 @@ if __name__ == "__main__":
     parser = cluster.parser(__doc__)
     parser.add_argument("--build", help="the CMake build directory that has libsynod (default: the directory of --binary)")
     parser.add_argument("--part", action="append", choices=list(PARTS), help="only this part; may be repeated")
-    parser.add_argument("--record", action="store_true", help="add new facts to the record, then check; never removes a fact")
+    parser.add_argument("--record", action="store_true", help="add new documented facts to the record, then check; never removes a fact")
     cluster.main(test, parser.parse_args())

@@ -1,7 +1,4 @@
 """The client commands and their subcommands, run against a single member."""
-import json
-
-import cluster
 from import_files_test import snapshot
 
 from .build import Build
@@ -85,6 +82,7 @@ LOCKS = """
     barrier wait gate --json
 """
 MAINTENANCE = """
+    top --once --json
     top --by user --once
     top --slow --once
     top --space --depth 1 --json
@@ -100,8 +98,11 @@ MAINTENANCE = """
     snapshot verify {dir}/saved.db --json
     snapshot restore {dir}/saved.db --data-dir {dir}/restored --json
     snapshot verify {dir}/missing.db
+    import {endpoint} --check --endpoints {other} --json
     import {endpoint} --once --endpoints {other} --json
     import zookeeper {dir}/zookeeper --log-dir none --json
+    import zookeeper {dir}/zookeeper --log-dir none
+    import zookeeper {dir}/zookeeper --log-dir none --overwrite
 """
 LIMITS = """
     limit set --user app --writes 500 --write-bytes 5MiB --read-bytes 50MiB --warn-only --json
@@ -179,13 +180,6 @@ def waiting_commands(shell: Shell) -> None:
     party.terminate()
 
 
-def top_shows_load(shell: Shell) -> bool:
-    """It lists only the clients and prefixes of recent requests."""
-    shell.run("get a --json")
-    load = json.loads(shell.run("top --once --json") or "{}")
-    return bool(load.get("clients") and load.get("prefixes"))
-
-
 def collect(build: Build, _recorded: set[str]) -> set[str]:
     source, destination = build.new_cluster(1), build.new_cluster(1)
     member, other = source.members[0], destination.members[0]
@@ -202,7 +196,6 @@ def collect(build: Build, _recorded: set[str]) -> set[str]:
         shell.run("txn --require", "if version missing > 0\nthen get a\n")
         for lines in (STREAMS, LOCKS, MAINTENANCE):
             shell.script(lines)
-        cluster.wait_until("synod top shows a client and a prefix", lambda: top_shows_load(shell), pause=0.1)
         waiting_commands(shell)
         shell.script(LIMITS)
         shell.script(BENCHMARKS)

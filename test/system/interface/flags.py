@@ -36,11 +36,14 @@ def discover(build: Build, command: str, listed: list[dict[str, Any]]) -> set[st
     return facts
 
 
-def collect(build: Build, recorded: set[str]) -> set[str]:
+def commands_to_probe(build: Build, recorded: set[str]) -> set[str]:
     commands = {fact.removeprefix("command ") for fact in recorded if fact.startswith("command ")}
-    commands |= build.candidates("src/cli", r'(?:\.command = |options_spec \w+ = \{\s*)"([a-z-]+)"') | set(NESTED)
+    return commands | build.candidates("src/cli", r'(?:\.command = |options_spec \w+ = \{\s*)"([a-z-]+)"') | set(NESTED)
+
+
+def collect(build: Build, recorded: set[str]) -> set[str]:
     facts = set()
-    for command in commands:
+    for command in commands_to_probe(build, recorded):
         if described := help_of(build, command):
             facts.add(f"command {command}")
             facts |= {f"default {command}: --{flag['name']}={flag['default']}" for flag in described["flags"] if flag["default"]}

@@ -58,7 +58,7 @@ def probe(build: Build, recorded: set[str], urls: dict[str, str]) -> set[str]:
 
 
 def synod_responses(url: str) -> set[str]:
-    """Calls the routes under /synod/v1 that end by themselves. protocol.py has every field of their messages."""
+    """Calls the documented routes under /synod/v1 that end by themselves. protocol.py has every field of their messages."""
     facts: set[str] = set()
 
     def post(route: str, **body: object) -> dict:
@@ -80,6 +80,4 @@ def synod_responses(url: str) -> set[str]:
     post("lock/list")
     post("lock/release", key=lock.get("key"), token=lock.get("token"))
     post("barrier/arrive", name=name, parties=1, phase=1, party=name, lease=1)
-    post("clock/asof", time_ms=post("clock/moment").get("moment_ms"))
-    post("clock/moment", revision=1000000)
     return facts

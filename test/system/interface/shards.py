@@ -16,6 +16,7 @@ CONSUL = """
 SPLIT = """
     put /jobs/a 1
     shard drop /jobs/
+    shard split /jobs/ --to {target} --check --json
     shard split /jobs/ --to {target} --json
     shard list --json
     shard list --endpoints {target} --json

@@ -24,6 +24,7 @@ LINES = """
     plan nonsense
     init {dir}/prod m1=127.0.0.2
     init {dir}/prod m1=127.0.0.2 --renew
+    init {dir}/second --like {dir}/prod m1=127.0.0.3
     init {dir}/other m1
     apply {dir}/missing
     demo --once --port {port} --json
