@@ -18,7 +18,7 @@ struct agent_request {
     struct link *link;         /* NULL: it waits for a member */
     struct upstream *upstream; /* of the last attempt; NULL: there was none */
     struct upstream *erred;    /* the last member that responded with status 500 */
-    struct upstream *left;     /* the first member that a stale read has found slow */
+    struct upstream *left;     /* the first member that a stale read has found slow or failing */
     bool returned; /* to that one, after the others have failed too; it now waits there */
     uint64_t erred_ms;
     uint64_t started_ms;
@@ -116,7 +116,21 @@ static void on_lost(struct agent_request *request, const struct http_client *cli
     liveness_tick(agent);
 }
 
-/* Status 500 can mean that the member is stopping or cut off. The next renewal shows that. */
+/* Without a current member, a stale read tries each member once, and then the first one again. */
+static bool may_roam(const struct agent_request *request)
+{
+    return request->message.stale && request->agent->liveness.current == NULL && !request->returned;
+}
+
+static void roam(struct agent_request *request)
+{
+    if (request->left == NULL)
+        request->left = request->upstream;
+    liveness_member_lost(request->upstream);
+}
+
+/* Status 500 can mean that the member is stopping, is cut off, or has had no leader since its
+ * start. The next renewal shows that. */
 static void on_response(void *owner, const struct http_client *client)
 {
     struct agent_request *request = owner;
@@ -128,6 +142,8 @@ static void on_response(void *owner, const struct http_client *client)
     }
     if (reply->outcome != HTTP_OUTCOME_OK) {
         on_lost(request, client);
+    } else if (reply->status == 500 && may_roam(request)) {
+        roam(request);
     } else if (reply->status == 500 && request->message.repeatable && !request->returned &&
                request->erred != request->upstream) {
         request->erred = request->upstream;
@@ -199,10 +215,8 @@ static void advance(struct agent_request *request)
                 link_client(request->link)->reply.received == 0;
     if (slow && agent->liveness.acknowledged_ms <= request->sent_ms)
         liveness_verify(agent);
-    if (slow && message->stale && agent->liveness.current == NULL && !request->returned) {
-        request->left = request->left != NULL ? request->left : request->upstream;
-        liveness_member_lost(request->upstream);
-    }
+    if (slow && may_roam(request))
+        roam(request);
     struct upstream *upstream = choose(request);
     bool moves = upstream != NULL && (request->link == NULL || upstream != request->upstream);
     if (is_fenced(request)) {

@@ -125,6 +125,9 @@ void replica_read_recent(struct replica *replica, struct request *request);
 /* An upper bound for the age of the local state. False if it is unknown: only a member with a
  * staleness bound measures it. */
 bool replica_age(const struct replica *replica, uint64_t *ret_ns);
+/* The time since this member last led, or heard a leader and could store its entries. TIME_NEVER
+ * until it has caught up since its start, which a successful replica_read shows. */
+uint64_t replica_leader_silence(const struct replica *replica);
 /* Was the read linearizable? Call it after reading the state. A read under a lease is valid only if
  * the lease still holds. If this is false, discard the result and submit the read again. */
 bool replica_read_holds(struct replica *replica, const struct request *request);

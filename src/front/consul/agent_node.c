@@ -230,6 +230,10 @@ void agent_node_reload(struct query *query, struct decoder *body)
 void agent_node_dns(struct query *query, struct decoder *body)
 {
     static const struct http_header confirmed[] = {{DNS_PASSING_HEADER, "true"}, {0}};
+    if (!consul_dns_serves(query->api->dns)) {
+        call_fault(query->call, FAULT_NO_LEADER); /* unlike SERVFAIL, it moves the agent on */
+        return;
+    }
     bool passing = query_has(query, "passing");
     struct bytes response = (passing ? consul_dns_answer_passing : consul_dns_answer)(
         query->api->dns, body->body, query_has(query, "tcp"), query->call->who.name);

@@ -114,6 +114,7 @@ struct endpoint {
     enum consul_topic topic;
     bool local;        /* it describes this member, so it needs no leader */
     bool early;        /* it is also answered while the member is catching up */
+    bool any_age;      /* with ?stale, it is answered although the state's age is unknown */
     bool anonymous;    /* it needs no token */
     bool reads_by_put; /* `put` may start a read, which then gets the body; GET is not allowed */
 };

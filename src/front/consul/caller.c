@@ -32,6 +32,15 @@ void query_take_token(struct query *query, const struct route_request *request)
         (void)SHA256(token.data, token.size, query->token_hash);
 }
 
+/* The token may be newer than a state of unknown age. Clients give up after status 403. */
+static bool fail_unknown_token(struct query *query)
+{
+    if (replica_leader_silence(query->call->front->replica) != TIME_NEVER)
+        return query_fail(query, ERROR_403, "ACL not found");
+    call_fault(query->call, FAULT_NO_LEADER);
+    return false;
+}
+
 /* A token proves the user again each time, at the current auth revision. */
 bool query_identify(struct query *query)
 {
@@ -45,7 +54,7 @@ bool query_identify(struct query *query)
     if (query->has_token &&
         !consul_token(query_machine(query), bytes_of(query->token_hash, CONSUL_TOKEN_HASH_SIZE),
                       &token))
-        return query_fail(query, ERROR_403, "ACL not found");
+        return fail_unknown_token(query);
     if (users_find(users, token.user) == NULL)
         return call_passes(query->call, REFUSAL_USER_EMPTY);
     access_log_in(query->call, token.user, users->revision);

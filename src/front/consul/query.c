@@ -99,21 +99,12 @@ bool query_knows_leader(const struct query *query)
     return !query->stale || front_status(query->call->front)->leader != 0;
 }
 
-/* An upper bound. A follower that knows a leader has heard from it within an election timeout, and
- * more precisely when its last report arrived. */
+/* Like Consul, a member without any contact reports Go's longest duration. */
 uint64_t query_last_contact_ms(const struct query *query)
 {
-    struct front *front = query->call->front;
-    if (!query->stale || front_status(front)->leading)
+    if (!query->stale)
         return 0;
-    const struct replica_status *status = front_status(front);
-    uint64_t ns = status->election_ns + (status->leader == 0 ? status->leaderless_ns : 0);
-    for (uint32_t i = 0; i < status->peers_count; i++) {
-        const struct replica_peer *peer = &status->peers[i];
-        if (peer->id == status->leader && peer->contact != NULL)
-            ns = min_u64(ns, replica_now(front->replica) - peer->contact->report_ns);
-    }
-    return ns / MILLISECOND;
+    return min_u64(replica_leader_silence(query->call->front->replica), INT64_MAX) / MILLISECOND;
 }
 
 struct buffer query_buffer(const struct query *query)
@@ -325,6 +316,16 @@ static void on_readable(struct call *call)
     consul_wait(call->front->replica, call_then(call, on_waited), &wait);
 }
 
+/* Most clients ignore the age of an answer. So, as in Consul, a stale read needs a leader until the
+ * member has had one: after a restart its state can be days old, and missing keys look deleted. */
+static bool needs_leader(const struct query *query)
+{
+    if (!query->stale)
+        return true;
+    return !query->endpoint->any_age &&
+           replica_leader_silence(query->call->front->replica) == TIME_NEVER;
+}
+
 void query_read(struct query *query)
 {
     struct call *call = query->call;
@@ -332,7 +333,7 @@ void query_read(struct query *query)
         query->stale = false;
     if (query->endpoint->local)
         on_readable(call);
-    else if (!query->stale)
+    else if (needs_leader(query))
         call_when_fresh(call, on_readable);
     else if (call_passes(call, call_check_corrupt(call)))
         call_when_recent(call, on_readable);

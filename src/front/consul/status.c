@@ -7,6 +7,7 @@
 #include "monitor/monitor.h"
 
 #define UNKNOWN_TIME "0001-01-01T00:00:00Z" /* Go's zero time */
+#define UNKNOWN_DURATION "-1ns"             /* as in Consul's autopilot */
 #define SERF_ALIVE 1u
 #define SERF_FAILED 4u
 #define MONITOR_UNAVAILABLE 2u
@@ -22,8 +23,8 @@ struct server {
     bool leads;
     bool votes;
     bool alive;
-    uint64_t slot; /* the last that it has reported as chosen */
-    uint64_t contact_ns;
+    uint64_t slot;       /* the last that it has reported as chosen */
+    uint64_t contact_ns; /* TIME_NEVER: this member has not heard it since its start */
 };
 
 /* Clients expect an IP address. The catalog has one if the peer URL has a name. */
@@ -44,6 +45,15 @@ static void locate_server(struct query *query, struct server *server)
         (void)bytes_to_string(server->node.address, server->peer.host, sizeof server->peer.host);
     if (has_url)
         net_address_text(&server->peer, &address);
+}
+
+static uint64_t contact_with(const struct front *front, const struct replica_peer *peer)
+{
+    if (peer->up)
+        return peer->round_trip_ns;
+    if (peer->contact == NULL)
+        return TIME_NEVER;
+    return replica_now(front->replica) - peer->contact->report_ns;
 }
 
 static struct server *list_servers(struct query *query, uint32_t *ret_count)
@@ -68,9 +78,7 @@ static struct server *list_servers(struct query *query, uint32_t *ret_count)
             if (peer->id != id)
                 continue;
             server->alive |= peer->up;
-            server->contact_ns = peer->up || peer->contact == NULL
-                                     ? peer->round_trip_ns
-                                     : replica_now(front->replica) - peer->contact->report_ns;
+            server->contact_ns = contact_with(front, peer);
             if (front->config.monitor != NULL)
                 server->slot -= min_u64(
                     server->slot, monitor_peer_lag(front->config.monitor, peer, server->slot));
@@ -150,7 +158,10 @@ static unsigned get_health(struct query *query, struct json *out)
         json_str(out, "SerfStatus", bytes_text(server->alive ? "alive" : "failed"));
         json_str(out, "Version", bytes_text(CONSUL_API_VERSION));
         json_bool(out, "Leader", server->leads);
-        json_print(out, "LastContact", "\"%" PRIu64 "ms\"", server->contact_ns / MILLISECOND);
+        if (server->contact_ns == TIME_NEVER)
+            json_str(out, "LastContact", bytes_text(UNKNOWN_DURATION));
+        else
+            json_print(out, "LastContact", "\"%" PRIu64 "ms\"", server->contact_ns / MILLISECOND);
         json_u64(out, "LastTerm", current ? status->term : 0);
         json_u64(out, "LastIndex", server->slot);
         json_bool(out, "Healthy", current);
@@ -382,6 +393,6 @@ const struct endpoint consul_status_endpoints[] = {
     {"agent/members", .get = get_members, .local = true},
     {"operator/raft/configuration", .get = get_configuration, .local = true},
     {"operator/autopilot/health", .get = get_health, .local = true},
-    {"snapshot", .get = consul_snapshot_get, .put = consul_snapshot_put},
+    {"snapshot", .get = consul_snapshot_get, .put = consul_snapshot_put, .any_age = true},
     {0},
 };

@@ -235,7 +235,8 @@ static void write_consensus(const struct replica_status *status, struct buffer *
                 status->engine == NULL ? "" : status->engine);
     metric_gauge(out, "synod_ballot_round", "The current ballot round (Raft term).", status->term);
     metric_real(out, METRIC_GAUGE, "synod_leaderless_seconds",
-                "Time since a leader was last known.", (double)status->leaderless_ns / NS);
+                "Time since a leader was last known, or since the start.",
+                (double)status->leaderless_ns / NS);
     metric_real(out, METRIC_GAUGE, "synod_journal_wait_seconds",
                 "How long the current log write has been waiting for the disk.",
                 (double)status->disk_wait_ns / NS);

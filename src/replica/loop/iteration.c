@@ -32,6 +32,7 @@ void replica_publish(struct replica *r)
 static void on_heartbeat(struct replica *r, uint64_t now)
 {
     uint16_t node;
+    r->loop->leader_heard_ns = status_leader_heard(r);
     removal_tick(r);
     if (!r->ready && r->loop->publish.kind == REQUEST_NONE && replica_serving(r) == STATUS_OK)
         replica_publish(r); /* it was refused, for example while a snapshot was loaded */

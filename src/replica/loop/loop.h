@@ -42,8 +42,9 @@ struct loop {
     uint64_t retire_ns;   /* when a diverged member falls silent */
     uint64_t armed;       /* the timer's deadline */
     uint64_t links_polled_ns;
-    uint64_t heartbeat_ns;  /* when the work of each heartbeat interval is due */
-    struct request publish; /* publishes this member's name and client URLs */
+    uint64_t leader_heard_ns; /* status_leader_heard at the last heartbeat */
+    uint64_t heartbeat_ns;    /* when the work of each heartbeat interval is due */
+    struct request publish;   /* publishes this member's name and client URLs */
     void *stop_owner;
     void (*stopped)(void *owner);
     uint64_t stop_deadline; /* 0: no graceful stop is in progress */
@@ -117,6 +118,8 @@ void install_on_loaded(void *owner, enum status status, const struct snapshot_in
 
 /* --- status.c --------------------------------------------------------------------------------- */
 
+/* When this member last led, or heard a leader and had space for its entries; 0: never. */
+uint64_t status_leader_heard(const struct replica *r);
 /* MESSAGE_REPORT from the member at this index. */
 void status_on_report(struct replica *r, int index, const struct message *message,
                       struct bytes payload);

@@ -12,6 +12,7 @@
 #include "replica/health/health.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
+#include "replica/reads/reads.h"
 #include "replica/recovery/recovery.h"
 #include "replica/storage/storage.h"
 
@@ -124,6 +125,24 @@ static void status_peers(const struct replica *r, const struct engine_status *en
         if (r->world->ops->link != NULL)
             (void)r->world->ops->link(r->world, peer->node, &status->peers[i].link);
     }
+}
+
+uint64_t status_leader_heard(const struct replica *r)
+{
+    uint16_t leader = replica_coordinator(r);
+    if (leader == r->self)
+        return replica_now(r);
+    if (journal_low_on_space(r->journal))
+        return r->loop->leader_heard_ns;
+    return max_u64(r->loop->leader_heard_ns, links_state(r, leader).heard_ns);
+}
+
+uint64_t replica_leader_silence(const struct replica *r)
+{
+    if (!reads_caught_up(r))
+        return TIME_NEVER;
+    uint64_t heard = status_leader_heard(r);
+    return max_u64(max_u64(replica_now(r), heard) - heard, probes_disk_wait(r));
 }
 
 struct replica_header replica_header(const struct replica *r)

@@ -81,11 +81,16 @@ void replica_read_covered(struct replica *r, struct request *request)
         enqueue(r, READS_COVERED, request, read_confirmed);
 }
 
+bool reads_caught_up(const struct replica *r)
+{
+    return r->ready || r->reads.served;
+}
+
 enum status replica_readable(const struct replica *r)
 {
     if (r->diverged)
         return STATUS_CORRUPT;
-    if (r->removed || r->awaits_return || (!r->ready && !r->reads.served && !voter_has_data(r)))
+    if (r->removed || r->awaits_return || (!reads_caught_up(r) && !voter_has_data(r)))
         return STATUS_CATCHING_UP;
     return r->installing ? STATUS_INSTALLING : STATUS_OK;
 }

@@ -19,6 +19,8 @@ void reads_on_applied(struct replica *r);
 void reads_restart(struct replica *r);
 /* Lets the next round begin without the pause that follows a failure. */
 void reads_retry(struct replica *r);
+/* Does the state have every write that was complete before this member started? */
+bool reads_caught_up(const struct replica *r);
 /* Is a lease that ends at `until` still valid? Call it after reading the state. */
 bool reads_lease_holds(const struct replica *r, uint64_t until);
 void reads_expire(struct replica *r, uint64_t now);

@@ -133,10 +133,15 @@ static void log_refusal(struct consul_dns *dns)
               "");
 }
 
+bool consul_dns_serves(const struct consul_dns *dns)
+{
+    return dns->started && front_readable(dns->front) == STATUS_OK && !front_corrupt(dns->front);
+}
+
 /* Sets the state and the user for a query, or returns why there are none. */
 static ns_rcode admit(struct consul_dns *dns, struct bytes user, struct dns_resolver *resolver)
 {
-    if (!dns->started || front_readable(dns->front) != STATUS_OK || front_corrupt(dns->front))
+    if (!consul_dns_serves(dns))
         return ns_r_servfail;
     const struct users *users = front_users(dns->front);
     if (user.size == 0 && dns->config->default_user != NULL)

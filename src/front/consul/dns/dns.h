@@ -20,6 +20,8 @@ const char *const *consul_dns_urls(const struct consul_dns *dns);
 bool consul_dns_open(struct consul_dns *dns, struct front *front, struct text *error);
 /* The member has caught up with its cluster. Until then, queries get SERVFAIL. */
 void consul_dns_start(struct consul_dns *dns);
+/* False while every query gets SERVFAIL, because the member has no usable state. */
+bool consul_dns_serves(const struct consul_dns *dns);
 /* Returns the response, which is valid until the next call; empty if the packet gets none. An empty
  * `user` stands for --consul-default-user. */
 struct bytes consul_dns_answer(struct consul_dns *dns, struct bytes packet, bool over_tcp,
