@@ -65,6 +65,7 @@ struct monitor {
     uint64_t backups_aged_ms;    /* the uptime at which the backups' ages were last advanced */
     struct saved_text *archives; /* see archives.c */
     struct link_wait link_wait;
+    struct disk_peaks disk_peaks;
     void (*on_linked)(void *owner); /* NULL: the member has not caught up, or it was called */
     struct forecast forecast;
     struct consul_census consul;
@@ -91,8 +92,10 @@ void archives_close(struct monitor *m);
 
 /* disk_check.c: sets `directory_lost` and `disk_low` in the member's own report. */
 void disk_check_open(struct monitor *m);
-/* Does nothing while the previous check runs. */
+/* Call it once a second. It starts nothing while the previous check runs. */
 void disk_check_start(struct monitor *m);
+/* How long that check has waited for the disk, while the log has completed no sync either. */
+uint64_t disk_check_wait_ms(const struct monitor *m);
 void disk_check_close(struct monitor *m);
 
 /* ready.c: calls `on_linked` once the wait for links is over. */

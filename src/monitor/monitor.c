@@ -114,7 +114,7 @@ static void observe_replica(struct monitor *m)
     own->rolled_back = status->rolled_back;
     own->doubtful_slot = status->doubtful_slot;
     own->disk_full = status->journal.full;
-    own->disk_wait_ms = status->disk_wait_ns / MILLISECOND;
+    own->disk_wait_ms = max_u64(status->disk_wait_ns / MILLISECOND, disk_check_wait_ms(m));
     own->stalled_ms = ms_since(m, m->progress_ns);
     observe_size(m);
     observe_limits(m);
@@ -459,6 +459,7 @@ static void take_sample(struct monitor *m)
 {
     struct sample sample = {.at_ns = replica_now(m->config.replica), .leader = m->own.leader};
     view_reports(m);
+    disk_peaks_sample(&m->disk_peaks, &m->view);
     member_set alive = m->view.self < m->view.configuration->count ? health_alive(&m->view) : 0;
     if (alive != 0 && health_serves(&m->view)) {
         m->served_ns = sample.at_ns;

@@ -54,6 +54,8 @@ void monitor_document(struct monitor *monitor, const struct monitor_query *query
 /* After a start, a member is not ready until it is linked with every live voter (ready.c). Returns
  * false, and appends the reason, while it waits for that. */
 bool monitor_check_links(struct monitor *monitor, struct text *problem);
+/* Returns false, and appends the reason, while this member's disk hangs or is full (ready.c). */
+bool monitor_check_disk(struct monitor *monitor, struct text *problem);
 /* Call it once, when the member has caught up. `on_linked` gets the config's owner when the wait is
  * over. */
 void monitor_await_links(struct monitor *monitor, void (*on_linked)(void *owner));

@@ -68,7 +68,7 @@ struct report {
     uint64_t diverged;
     uint64_t disk_full;
     uint64_t directory_lost;
-    uint64_t disk_wait_ms;   /* how long records have waited with none becoming durable */
+    uint64_t disk_wait_ms;   /* how long the log or the disk check has waited for a sync */
     uint64_t sync_median_us; /* of the last 10 or 5 s, whichever is higher; 0: there was no sync */
     uint64_t sync_p99_us;    /* of the last minute in which there was one */
     uint64_t writes;         /* writes that it took in the last second */

@@ -1,6 +1,9 @@
-/* Preloaded into a member or an archiver: its disk is slow while the file $BAD_DISK exists,
- * statfs hangs while $BAD_STATFS does,
- * and its wall clock is wrong while $BAD_CLOCK does: by the seconds in that file, or else by 90. */
+/* Preloaded into a member or an archiver: each variable names a file, and its fault lasts while
+ * that file exists.
+ *
+ *   BAD_DISK    A sync takes the milliseconds in the file, or else 300.
+ *   BAD_STATFS  statfs hangs.
+ *   BAD_CLOCK   The wall clock is wrong by the seconds in the file, or else by 90. */
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -16,10 +19,23 @@ static bool is_on(const char *variable)
     return path != NULL && access(path, F_OK) == 0;
 }
 
+/* 0 without the file. */
+static long amount(const char *variable, long if_empty)
+{
+    char text[32] = "";
+    const char *path = getenv(variable);
+    int file = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    if (file < 0)
+        return 0;
+    long number = read(file, text, sizeof text - 1) > 0 ? strtol(text, NULL, 10) : if_empty;
+    close(file);
+    return number;
+}
+
 int fdatasync(int file)
 {
-    if (is_on("BAD_DISK"))
-        usleep(300000);
+    for (long waited_ms = 0; waited_ms < amount("BAD_DISK", 300); waited_ms += 50)
+        usleep(50000);
     return (int)syscall(SYS_fdatasync, file);
 }
 
@@ -30,23 +46,11 @@ int statfs(const char *path, struct statfs *found)
     return (int)syscall(SYS_statfs, path, found);
 }
 
-static long clock_error(void)
-{
-    char text[32] = "";
-    const char *path = getenv("BAD_CLOCK");
-    int file = path != NULL ? open(path, O_RDONLY | O_CLOEXEC) : -1;
-    if (file < 0)
-        return 0;
-    long seconds = read(file, text, sizeof text - 1) > 0 ? strtol(text, NULL, 10) : 90;
-    close(file);
-    return seconds;
-}
-
 int clock_gettime(clockid_t clock, struct timespec *time)
 {
     int failed = (int)syscall(SYS_clock_gettime, clock, time);
     if (clock == CLOCK_REALTIME)
-        time->tv_sec += clock_error();
+        time->tv_sec += amount("BAD_CLOCK", 90);
     return failed;
 }
 

@@ -65,8 +65,10 @@ def test(run):
     check("and Redis", "TRYAGAIN this member's disk is full" in str(said), said)
     said = follower.http.get("kv/app/k?consistent")
     check("and Consul", said.status == 500 and said.text.startswith("No cluster leader") and "disk is full" in said.text, said)
+    cluster.wait_until("?max_stale counts the time that it is behind", lambda: follower.http.get("kv/app/k?max_stale=1s").status == 500)
     page = cluster.http_get(follower.client_url + "/readyz", 60)[1]
     check("and /readyz", "linearizable_read failed: the disk is full" in page, page)
+    check("also in its check of the disk", "[-]disk failed: the disk is full" in page, page)
     check.equal("the leader's subscriber has every message", [int(steady.read()[-1]) for _ in range(80)], 2 * list(range(40)))
 
     os.remove(os.path.join(follower.data, "filler"))

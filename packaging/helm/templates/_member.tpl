@@ -81,7 +81,7 @@ spec:
         {{- end }}
         - {name: peer, containerPort: 2380}
         - {name: metrics, containerPort: 2381}
-      # A member without a quorum stays live, because a restart would not help.
+      # A member without a quorum or with a hung disk stays live, because a restart would not help.
       startupProbe:
         httpGet: {path: /livez, port: metrics}
         periodSeconds: 2

@@ -6,8 +6,9 @@
 /* A member can find that it has diverged without any alarm being raised. */
 #define DIVERGED "CORRUPT: this member has diverged from the others; run `synod status`"
 
-static const char *const check_names[CHECKS] = {"data_corruption", "serializable_read",
-                                                "linearizable_read", "non_learner", "peer_links"};
+static const char *const check_names[CHECKS] = {"data_corruption",   "serializable_read",
+                                                "linearizable_read", "non_learner",
+                                                "peer_links",        "disk"};
 
 /* The checks that a path selects, one bit each; 0: the path is no health endpoint. */
 static unsigned checks_of(struct bytes path)
@@ -74,6 +75,8 @@ static const char *check_problem(struct http_pages *pages, const struct replica_
         return read_problem(pages, read);
     case CHECK_PEER_LINKS:
         return monitor == NULL || monitor_check_links(monitor, scratch) ? NULL : scratch->data;
+    case CHECK_DISK:
+        return monitor == NULL || monitor_check_disk(monitor, scratch) ? NULL : scratch->data;
     default:
         return status->votes ? NULL : "the member is a learner";
     }

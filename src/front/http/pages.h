@@ -10,6 +10,7 @@ enum check {
     CHECK_LINEARIZABLE_READ,
     CHECK_NON_LEARNER,
     CHECK_PEER_LINKS,
+    CHECK_DISK,
     CHECKS,
 };
 

@@ -108,8 +108,9 @@ static void a_sound_member_is_healthy_on_every_page(void **state)
     assert_answer(page_get(page, "/livez"), 200, "ok\n");
     assert_answer(page_get(page, "/readyz"), 200, "ok\n");
     assert_answer(page_get(page, "/livez?verbose"), 200, "[+]serializable_read ok\nok\n");
-    assert_answer(page_get(page, "/readyz?verbose&exclude=non_learner&exclude=data_corruption"),
-                  200, "[+]serializable_read ok\n[+]linearizable_read ok\n[+]peer_links ok\nok\n");
+    assert_answer(
+        page_get(page, "/readyz?verbose&exclude=non_learner&exclude=data_corruption"), 200,
+        "[+]serializable_read ok\n[+]linearizable_read ok\n[+]peer_links ok\n[+]disk ok\nok\n");
     assert_answer(page_get(page, "/readyz/linearizable_read"), 200, "ok\n");
     page_close(page);
 }
@@ -128,7 +129,7 @@ static void a_member_without_a_leader_lives_but_is_not_ready(void **state)
     assert_answer(page_get(page, "/readyz"), 503,
                   "[+]data_corruption ok\n[+]serializable_read ok\n"
                   "[-]linearizable_read failed: etcdserver: request timed out\n"
-                  "[+]non_learner ok\n[+]peer_links ok\n");
+                  "[+]non_learner ok\n[+]peer_links ok\n[+]disk ok\n");
     page_close(page);
 }
 
