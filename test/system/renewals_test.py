@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """With members 70 ms apart, no way of staying alive waits for one quorum after another.
 
-One stream keeps 10,000 leases of 10 s alive: at the leader, at a follower, in JSON and through a proxy. The other parts
-check a proxy that still forwards to etcd, ZooKeeper's and Consul's sessions, and the agent's reports."""
+One stream keeps 10,000 leases of 10 s alive: at the leader, at a follower, in JSON, through a proxy, and when the leader
+fails. The other parts check a proxy that still forwards to etcd, ZooKeeper's and Consul's sessions, and the agent's reports."""
 import concurrent.futures
 import contextlib
 import itertools
@@ -59,7 +59,14 @@ def leases(run, check, made):
         stream = KeepAlive(server, gateway)
         stream.add(ids)
         outlive(check, what, stream, leader, ids)
+    stream = KeepAlive(follower)
+    stream.add(ids)
+    stream.run(0.3)
+    leader.kill()
+    outlive(check, "when the leader fails", stream, follower, ids)
     front.stop()
+    jute.start(leader)
+    made.wait_ready()
 
 
 def migration(run, check, _made):
