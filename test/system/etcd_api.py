@@ -135,6 +135,13 @@ AcquireRequest: name=1b lease=2i shared_by=3w wait_ms=4i value=5b ttl=6i
 AcquireResponse: header=1@ResponseHeader acquired=2t key=3b token=4i lease=5i ahead=6w
 LockRequest: name=1b lease=2i
 LockResponse: header=1@ResponseHeader key=2b
+UnlockRequest: key=1b
+UnlockResponse: header=1@ResponseHeader
+LeaderKey: name=1b key=2b rev=3i lease=4i
+CampaignRequest: name=1b lease=2i value=3b
+CampaignResponse: header=1@ResponseHeader leader=2@LeaderKey
+ResignRequest: leader=1@LeaderKey
+ResignResponse: header=1@ResponseHeader
 SlotDigests: history=1x state=2x
 PositionRequest:
 PositionResponse: header=1@ResponseHeader generation=2u slot=3u digests=4@SlotDigests time_ms=5i

@@ -2,7 +2,8 @@
  * capacity, quota, disk space and a sufficient cluster version.
  *
  * A write that exceeds the memory quota also raises the NOSPACE alarm, which makes every member
- * refuse writes until an operator clears it. Reads, deletions and compactions continue.
+ * refuse writes until an operator clears it. Reads, deletions, compactions and releases of locks
+ * (release.c) continue.
  *
  * A request raises the cluster version only if a trial, a dry run on the local state
  * (machine/trial.h), shows that it needs to.
@@ -14,6 +15,7 @@
 #include "replica/proposals/proposals.h"
 
 #include "machine/trial.h"
+#include "replica/proposals/release.h"
 #include "replica/reads/reads.h"
 #include "replica/storage/storage.h"
 
@@ -80,6 +82,8 @@ static bool space_admits(struct replica *r, const struct command *command)
     if (type != NULL && type->overdraws && quota != 0 &&
         machine_keyspaces_size(r->machine) > quota + quota / 2 + replica_backlog_max(r))
         return false;
+    if (cost > 0 && release_is_free(r, command))
+        return true;
     bool bulk = cost > 0 && type != NULL && type->bulk;
     return !(bulk && quota_is_full(r, cost + quota / 4)) && admission_has_space(r, cost);
 }
@@ -211,6 +215,9 @@ void admission_on_result(void *owner, uint64_t sequence, uint32_t index,
                     "compressed it: check this machine's memory");
     struct request *request = proposals_request(r, sequence, index);
     if (request == NULL)
+        return;
+    if (result->refusal == REFUSAL_NO_SPACE &&
+        release_retry(r, request, proposals_command(r, sequence, index)))
         return;
     if (result->refusal == REFUSAL_UNKNOWN_COMMAND && request->subject == ON_TRIAL)
         conclude_trial(r, request, proposals_command(r, sequence, index));

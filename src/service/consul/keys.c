@@ -135,8 +135,7 @@ static void fail(struct run *run, uint32_t index, const struct consul_op *op,
 
 /* --- Operations ------------------------------------------------------------------------------- */
 
-/* An empty text stands for no holder. */
-static bool held_by(const struct consul_entry *entry, struct bytes session)
+bool keys_held_by(const struct consul_entry *entry, struct bytes session)
 {
     char text[CONSUL_UUID_TEXT];
     if (entry->session.size == 0)
@@ -154,8 +153,8 @@ static enum consul_cause may_lock(const struct run *run, const struct consul_op 
         return CONSUL_CAUSE_SESSION_MALFORMED;
     if (!consul_session(run->machine, bytes_of(ret_uuid, CONSUL_UUID_SIZE), &session))
         return CONSUL_CAUSE_SESSION_UNKNOWN;
-    return old->session.size == 0 || held_by(old, op->session) ? CONSUL_CAUSE_NONE
-                                                               : CONSUL_CAUSE_HELD;
+    return old->session.size == 0 || keys_held_by(old, op->session) ? CONSUL_CAUSE_NONE
+                                                                    : CONSUL_CAUSE_HELD;
 }
 
 static enum consul_cause run_write(struct run *run, const struct consul_op *op,
@@ -176,7 +175,7 @@ static enum consul_cause run_write(struct run *run, const struct consul_op *op,
     } else if (op->verb == CONSUL_UNLOCK) {
         if (op->session.size == 0)
             return CONSUL_CAUSE_SESSION_EMPTY;
-        if (!held_by(old, op->session))
+        if (!keys_held_by(old, op->session))
             return CONSUL_CAUSE_HELD;
         entry.session = BYTES_EMPTY;
     }
@@ -199,7 +198,7 @@ static enum consul_cause run_read(struct run *run, const struct consul_op *op,
         return CONSUL_CAUSE_MISSING;
     if (op->verb == CONSUL_CHECK_INDEX && entry->modify_index != op->index)
         return CONSUL_CAUSE_STALE;
-    if (op->verb == CONSUL_CHECK_SESSION && !held_by(entry, op->session))
+    if (op->verb == CONSUL_CHECK_SESSION && !keys_held_by(entry, op->session))
         return CONSUL_CAUSE_HELD;
     add_result(run, *entry, op->verb == CONSUL_GET || op->verb == CONSUL_GET_OR_EMPTY);
     return CONSUL_CAUSE_NONE;

@@ -59,6 +59,8 @@ void tombstones_trim(struct mutation *m);
 
 /* keys.c */
 enum refusal keys_apply(struct mutation *m, const struct command *command);
+/* `session` is text; an empty one stands for no holder. */
+bool keys_held_by(const struct consul_entry *entry, struct bytes session);
 /* Releases or deletes the keys of a session that ends. */
 void keys_release(struct mutation *m, const struct consul_session *session);
 

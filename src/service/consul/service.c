@@ -4,22 +4,53 @@
 /* After a restore or a forced recovery, the index skips the values that clients may have seen. Two
  * restores of one backup start from the same index. */
 #define INDEX_BUMP (UINT64_C(1) << 32)
+#define SEMAPHORE_FLAGS UINT64_C(0xe0f69a2baa414de0) /* set by Consul's client library */
 #define RECORD_COST 512u /* for the fixed fields, and the rows that refer to a record */
 #define LINK_COST (KEYSPACE_ROW_OVERHEAD + 24u)
 #define ENTRY_COST (KEYSPACE_ROW_OVERHEAD + 56u + LINK_COST) /* its row, and that of its lock */
 
 /* --- Costs ------------------------------------------------------------------------------------ */
 
-/* Deleting and unlocking cost nothing, so they still work when the quota is used up. */
+/* Deleting and unlocking without a value cost nothing, so they work when the quota is used up. */
+static bool has_cost(const struct consul_op *op)
+{
+    return op->verb < CONSUL_UNLOCK || (op->verb == CONSUL_UNLOCK && op->value.size > 0);
+}
+
 static uint64_t cost_keys(const struct command *command)
 {
     const struct consul_command *c = CONSUL_COMMAND(command);
     uint64_t bytes = 0;
     for (const struct consul_op *op = c->ops; op < c->ops + c->ops_count; op++) {
-        if (op->verb < CONSUL_UNLOCK || (op->verb == CONSUL_UNLOCK && op->value.size > 0))
+        if (has_cost(op))
             bytes += ENTRY_COST + 2 * op->key.size + op->value.size;
     }
     return bytes;
+}
+
+/* An unlock also writes the value, which may take the space of the lock's row. A client leaves a
+ * semaphore by writing a shorter list of holders. */
+static bool is_release(const struct machine *machine, const struct consul_op *op)
+{
+    struct consul_entry old;
+    if (op->verb != CONSUL_UNLOCK && op->flags != SEMAPHORE_FLAGS)
+        return false;
+    if (!consul_entry(machine, op->key, &old))
+        return false;
+    if (op->verb == CONSUL_UNLOCK)
+        return keys_held_by(&old, op->session) && old.session.size > 0 &&
+               op->value.size <= old.value.size + LINK_COST;
+    return op->verb == CONSUL_CAS && old.flags == op->flags && op->value.size < old.value.size;
+}
+
+static bool only_releases(const struct machine *machine, const struct command *command)
+{
+    const struct consul_command *c = CONSUL_COMMAND(command);
+    for (const struct consul_op *op = c->ops; op < c->ops + c->ops_count; op++) {
+        if (has_cost(op) && !is_release(machine, op))
+            return false;
+    }
+    return true;
 }
 
 /* Each check of a session has a row that leads back to the session. */
@@ -283,7 +314,7 @@ static uint64_t visits_held(struct machine *machine, const struct command *comma
 
 static const struct command_type types[] = {
     [INDEX_OF(COMMAND_CONSUL_KV)] = {CLIENT, .cost = cost_keys, .visits = visits_trees,
-                                     .describe = describe_keys},
+                                     .describe = describe_keys, .only_releases = only_releases},
     [INDEX_OF(COMMAND_CONSUL_SESSION_CREATE)] = {SESSION, .cost = cost_records},
     [INDEX_OF(COMMAND_CONSUL_SESSION_RENEW)] = {SESSION, .renews = true},
     [INDEX_OF(COMMAND_CONSUL_SESSION_DESTROY)] = {SESSION, .visits = visits_held},

@@ -295,6 +295,60 @@ static void a_forced_recovery_leaps(void **state)
     assert_true(consul_prefix_index(machine_of(follower), T("k")) > UINT32_MAX);
 }
 
+static void submit_at(uint32_t member, struct call *call, struct command command)
+{
+    *call = (struct call){0};
+    request_init(&call->request, on_done);
+    replica_submit(cluster_replica(c, member), &call->request, &command);
+}
+
+static void set_alarm(bool raised)
+{
+    submit_at(
+        leader, &calls[0],
+        (struct command){COMMAND_ALARM,
+                         .alarm = {.activate = raised, .member = 7, .alarm = ALARM_NO_SPACE}});
+}
+
+/* The operator disarms the alarm before, during and after each step of the release. */
+static void a_release_passes_the_alarm_and_leaves_it_as_the_operator_set_it(void **state)
+{
+    static const uint8_t id[CONSUL_UUID_SIZE] = {1};
+    char text[CONSUL_UUID_TEXT];
+    struct consul_node node = {.name = T("n")};
+    struct consul_session session = {.id = bytes_of(id, sizeof id)};
+    struct consul_op op = {.key = T("k"), .session = consul_uuid_format(id, text)};
+    const struct consul_command keys = {.ops = &op, .ops_count = 1};
+    (void)state;
+    assert_true(
+        succeeds(COMMAND_CONSUL_SESSION_CREATE,
+                 (struct consul_command){.node = &node, .session = &session, .agent = true}));
+    for (uint64_t delay = 0; delay < 40 * MILLISECOND; delay += delay / 2 + MILLISECOND / 20) {
+        op.verb = CONSUL_LOCK;
+        op.value = T("held");
+        assert_true(succeeds(COMMAND_CONSUL_KV, keys));
+        set_alarm(true);
+        cluster_run(c, SECOND);
+        op.verb = CONSUL_UNLOCK;
+        op.value = T("free");
+        submit_at(follower, &calls[1],
+                  (struct command){COMMAND_CONSUL_KV,
+                                   .payload = PAYLOAD_OF(struct consul_command, keys)});
+        cluster_run(c, delay);
+        assert_true(machine_alarmed(machine_of(leader), ALARM_NO_SPACE, 7));
+        set_alarm(false);
+        cluster_run(c, SECOND);
+        assert_true(calls[1].done && calls[1].status == STATUS_OK);
+        assert_int_equal(calls[1].refusal, REFUSAL_NONE);
+        for (uint32_t i = 0; i < 3; i++) {
+            struct consul_entry entry;
+            assert_true(consul_entry(machine_of(i), op.key, &entry));
+            assert_true(entry.session.size == 0 && bytes_equal(entry.value, op.value));
+            assert_false(machine_alarmed(machine_of(i), ALARM_NO_SPACE, 0));
+        }
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -310,6 +364,7 @@ int main(void)
         TEST(a_session_does_not_age_without_a_leader),
         TEST(commands_are_refused_until_all_members_know_the_version),
         TEST(a_forced_recovery_leaps),
+        TEST(a_release_passes_the_alarm_and_leaves_it_as_the_operator_set_it),
     };
     int failed = 0;
     for (const struct engine_ops *const *engine = engines_all; *engine != NULL; engine++) {
