@@ -46,6 +46,6 @@ enum exit_code follow_with_reports(struct session *session, struct synod_task *t
                                    void *owner)
 {
     struct following f = {session, patience, on_reply, owner, false, false};
-    enum exit_code code = session_follow(session, task, true, on_any_reply, &f);
+    enum exit_code code = session_follow(session, task, on_any_reply, &f);
     return f.gave_up ? EXIT_CODE_UNREACHABLE : code;
 }

@@ -240,7 +240,7 @@ enum exit_code copier_watch(struct copier *c, struct synod_watch_options *option
     while (w.again && code == EXIT_CODE_OK) {
         w.again = false;
         struct synod_task *task = client_persist(watcher_start(c->source, &c->range, options));
-        code = session_follow(c->source, task, true, on_reply, &w);
+        code = session_follow(c->source, task, on_reply, &w);
     }
     return code;
 }

@@ -162,8 +162,8 @@ static enum exit_code lease_keep_alive(struct session *session, const struct opt
                                        int64_t id)
 {
     struct keepalive keepalive = {session, options_bool(options, "once")};
-    enum exit_code code = session_follow(session, synod_keep_alive(session->synod, id), true,
-                                         print_renewal, &keepalive);
+    enum exit_code code =
+        session_follow(session, synod_keep_alive(session->synod, id), print_renewal, &keepalive);
     return code == EXIT_CODE_LOST ? EXIT_CODE_NOTHING : code;
 }
 

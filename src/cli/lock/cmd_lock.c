@@ -1,5 +1,6 @@
 /* synod lock and synod elect. An election is an exclusive lock whose value others read. */
 #include "cli/cli.h"
+#include "cli/follow.h"
 #include "cli/lock/claim.h"
 #include "service/lock/keys.h"
 
@@ -67,8 +68,8 @@ static enum exit_code observe(struct session *session, const struct options *opt
 {
     struct synod_bytes name = synod_text(options->arguments[0]);
     if (options_bool(options, "watch"))
-        return session_follow(session, synod_observe(session->synod, name), true, print_leader,
-                              session);
+        return follow_with_reports(session, synod_observe(session->synod, name), FOLLOW_ALWAYS,
+                                   print_leader, session);
     struct synod_task *task = synod_leader(session->synod, name);
     const struct synod_reply *reply = session_wait(session, task);
     enum exit_code code = session_report(session, reply);

@@ -184,12 +184,11 @@ enum exit_code session_report(struct session *session, const struct synod_reply 
     return code;
 }
 
-enum exit_code session_follow(struct session *session, struct synod_task *task, bool patient,
+enum exit_code session_follow(struct session *session, struct synod_task *task,
                               bool (*on_reply)(void *owner, const struct synod_reply *reply),
                               void *owner)
 {
     uv_signal_t signals[2];
-    struct synod_error outage;
     enum exit_code code = EXIT_CODE_OK;
     bool interrupted = false;
     cli_host_catch(&session->client, &signals[0], SIGINT, &interrupted);
@@ -202,12 +201,8 @@ enum exit_code session_follow(struct session *session, struct synod_task *task, 
         if (reply->status == SYNOD_OK) {
             if (iteration % 16 == 0) /* for the signals */
                 uv_run(&session->client.loop, UV_RUN_NOWAIT);
-        } else if (patient || synod_outage_ms(session->synod, &outage) <=
-                                  (int64_t)session->synod->timeout_ms) {
-            uv_run(&session->client.loop, UV_RUN_ONCE);
         } else {
-            print_safely(stderr, "synod %s: %s\n", session->command, outage.message);
-            code = EXIT_CODE_UNREACHABLE;
+            uv_run(&session->client.loop, UV_RUN_ONCE);
         }
     }
     synod_end(task);

@@ -81,9 +81,9 @@ enum exit_code session_note(struct session *session, const struct synod_reply *r
 /* The same, and prints a failure. */
 enum exit_code session_report(struct session *session, const struct synod_reply *reply);
 /* Passes on the task's replies, and SYNOD_PENDING whenever none is left, until `on_reply` returns
- * false or SIGINT or SIGTERM arrives; then returns EXIT_CODE_OK. Prints any failure. Unless
- * `patient` is set, reaching no member for the timeout is one. Ends the task. */
-enum exit_code session_follow(struct session *session, struct synod_task *task, bool patient,
+ * false or SIGINT or SIGTERM arrives; then returns EXIT_CODE_OK. Prints any failure. Ends the task.
+ */
+enum exit_code session_follow(struct session *session, struct synod_task *task,
                               bool (*on_reply)(void *owner, const struct synod_reply *reply),
                               void *owner);
 /* synod_call for a method, with these additional flags. */
