@@ -52,5 +52,5 @@ groups:
           or (synod_archive_failures_total{activity="chain"} > 0 unless synod_archive_failures_total{activity="chain"} offset 1h)
         labels: {severity: warning}
         annotations:
-          summary: "The archive of {{ $labels.instance }} has lost objects, so some times may not be restorable. Run `synod archive list`, and check the storage."
+          summary: "The archive of {{ $labels.instance }} has lost objects, so some times may not be restorable. Run `synod archive verify`, and check the storage."
           runbook: doc/operations/archive.md

@@ -11,7 +11,8 @@ from .build import Build
 
 # Paths that are not whole string literals in the source.
 COMPOSED = {"/", "/commands", "/status.json?history", "/livez/serializable_read",
-            *(f"/readyz/{check}" for check in ("data_corruption", "serializable_read", "linearizable_read", "non_learner", "peer_links"))}
+            *(f"/readyz/{check}" for check in ("data_corruption", "serializable_read", "linearizable_read", "non_learner",
+                                               "peer_links", "disk"))}
 HEALTH_CHECKS = ("/health", "/livez", "/readyz")
 
 

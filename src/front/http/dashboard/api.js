@@ -59,6 +59,8 @@ function admit(level, note) {
 async function findAccess() {
   try {
     await call("v3/maintenance/status");
+    // With --zoo-cfg, a port may serve the status and nothing else.
+    await call("synod/v1/limits/list").catch(error => error.status == 403 && Promise.reject(error));
     admit("all", "");
   } catch ({status, message}) {
     if (status == 404 || status == 405) admit("nothing", "Keys and actions are not served at this address.");
