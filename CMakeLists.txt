@@ -4,7 +4,7 @@
 # The linker does not enforce the layering: script/lint does, from script/layers.txt. The libraries form one cycle,
 # because the machine calls the services through a table that src/service/table.c defines.
 cmake_minimum_required(VERSION 3.25)
-project(synod VERSION 0.7.0 LANGUAGES C)
+project(synod VERSION 0.8.0 LANGUAGES C)
 
 set(CMAKE_C_STANDARD 17)
 set(CMAKE_C_STANDARD_REQUIRED ON)

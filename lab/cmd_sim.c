@@ -89,8 +89,7 @@ struct totals {
     uint64_t vacated;
     uint64_t loads_failed;
     uint64_t halted;
-    uint64_t compressed;              /* runs */
-    uint64_t lost_before_compression; /* runs */
+    uint64_t compressed; /* runs */
     uint64_t eras;
     uint64_t changed[CHANGES]; /* runs that changed their engine, quorums, members, an address */
     struct workload_counts workload;
@@ -237,7 +236,6 @@ static void add(struct totals *t, const struct sim_result *r)
     t->loads_failed += r->loads_failed;
     t->halted += r->halted;
     t->compressed += r->compressed;
-    t->lost_before_compression += r->unrecoverable && !r->compressed;
     t->eras += r->eras > 0 ? r->eras - 1 : 0;
     for (uint32_t i = 0; i < CHANGES; i++)
         t->changed[i] += r->changes >> i & 1;
@@ -319,9 +317,7 @@ static void print_summary(const struct campaign *c)
            " refused; %" PRIu64 " watch events, %" PRIu64 " leases\n",
            t->workload.operations, t->workload.unknown, t->workload.refused, t->workload.events,
            t->workload.leases);
-    printf("values      compressed in %" PRIu64 " runs; %" PRIu64
-           " lost their quorum for good before that\n",
-           t->compressed, t->lost_before_compression);
+    printf("values      compressed in %" PRIu64 " runs\n", t->compressed);
     printf("locks       %" PRIu64 " grants, victories and open phases checked\n",
            t->workload.grants);
     printf("histories   %" PRIu64 " operations by revisions, %" PRIu64

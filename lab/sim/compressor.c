@@ -2,7 +2,7 @@
  * only on the seed. This one also works on the short values of the workload.
  *
  * The value is XORed with its base, and written as runs: a count and a byte. The fast format has
- * one more byte at its end, which older releases do not accept. */
+ * one more byte at its end. */
 #include "sim/compressor.h"
 
 #include "sim/internal.h"
@@ -37,8 +37,7 @@ static bool runs_decompress(struct compressor *self, struct bytes input, struct 
                             uint8_t *out, size_t size)
 {
     size_t at = 0;
-    if (input.size % 2 != 0 && self->compress_fast == NULL)
-        panic("a member of an older release has a value in the fast format");
+    (void)self;
     for (size_t i = 0; i + 1 < input.size; i += 2) {
         if (input.data[i] > size - at)
             return false;
@@ -58,43 +57,22 @@ static size_t fast_compress(struct compressor *self, struct bytes value, struct 
     return size + 1;
 }
 
-struct compressor *sim_compressor(uint16_t cluster_version)
+struct compressor *sim_compressor(void)
 {
-    static struct compressor older = {
-        .size_min = 1, .compress = runs_compress, .decompress = runs_decompress};
-    static struct compressor current = {.size_min = 1,
-                                        .compress = runs_compress,
-                                        .compress_fast = fast_compress,
-                                        .decompress = runs_decompress};
-    return cluster_version == 0 || cluster_version >= CLUSTER_VERSION_FAST_COMPRESSION ? &current
-                                                                                       : &older;
+    static struct compressor runs = {.size_min = 1,
+                                     .compress = runs_compress,
+                                     .compress_fast = fast_compress,
+                                     .decompress = runs_decompress};
+    return &runs;
 }
 
 enum compression_mode sim_compression_mode(const struct sim *sim, uint32_t index)
 {
     const struct sim_options *options = &sim->options;
-    static const enum compression_mode modes[] = {COMPRESSION_ON, COMPRESSION_ON, COMPRESSION_FAST,
+    static const enum compression_mode modes[] = {COMPRESSION_ON, COMPRESSION_FAST,
                                                   COMPRESSION_AUTO, COMPRESSION_OFF};
     if (!options->compression)
         return COMPRESSION_OFF;
-    if (sim->compression_forced)
-        return COMPRESSION_FAST;
-    return index == 0 ? COMPRESSION_ON : modes[hash_fold(options->seed, index) % COUNT_OF(modes)];
-}
-
-void compression_upgrade_all(struct sim *sim)
-{
-    sim->compression_forced = !sim->result->compressed && sim->options.clients > 0;
-    for (uint32_t i = 0; i < sim->options.members && sim->options.compression; i++) {
-        struct sim_member *m = &sim->members[i];
-        if (m->cluster_version != 0 || sim->compression_forced)
-            member_die(m, DEATH_KILL);
-        m->cluster_version = 0;
-    }
-}
-
-bool compression_awaited(const struct sim *sim)
-{
-    return sim->options.compression && sim->options.clients > 0 && !sim->result->compressed &&
-           sim->now - sim->nemesis.since < sim->options.liveness_ns / 2;
+    size_t choices = index == 0 ? COUNT_OF(modes) - 1 : COUNT_OF(modes);
+    return modes[hash_fold(options->seed, index) % choices];
 }

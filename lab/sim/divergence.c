@@ -83,8 +83,7 @@ static bool can_report_to(const struct divergence *d, const struct sim_member *f
            d->sim->now >= max_u64(link->drained_ns, d->sim->nemesis.slow_jobs_end) &&
            link->incarnations[1] == to->incarnation &&
            machine_slot(from->replica->machine) >= d->slot &&
-           metadata_of(from->replica, (uint16_t)(to->index + 1)).cluster_version >=
-               REPORT_CLUSTER_VERSION;
+           metadata_of(from->replica, (uint16_t)(to->index + 1)).incarnation != 0;
 }
 
 /* A member that needs a snapshot may be at a slot for which its peer keeps no digest. */

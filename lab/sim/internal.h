@@ -329,7 +329,6 @@ struct sim {
     struct sim_member *running; /* whose product code is on the stack */
     bool over;
     bool judged;
-    bool compression_forced; /* see compression_upgrade_all */
     bool violated;
     bool panicked;
     struct sim_result *result;

@@ -392,7 +392,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .staleness_ns = o->staleness_ns,
                                     .learners_max = 2,
                                     .quota_bytes = o->quota_bytes,
-                                    .compressor = sim_compressor(m->cluster_version),
+                                    .compressor = sim_compressor(),
                                     .compression = sim_compression_mode(m->sim, m->index),
                                     .compression_backlog_bytes = o->compression_backlog_bytes,
                                     .snapshot_bytes = o->snapshot_bytes,
@@ -418,8 +418,7 @@ static enum status open_replica(struct sim_member *m, struct text *error)
                                     .on_reverted = revert_on_noticed,
                                     .on_replaced = o->rejoin ? rejoin_on_replaced : NULL,
                                     .on_ready = on_ready};
-    struct local_config local_config = {
-        .wait_bytes = 1u << 20, .checkpoint_ns = o->checkpoint_ns, .checkpoint_consent = true};
+    struct local_config local_config = {.wait_bytes = 1u << 20, .checkpoint_ns = o->checkpoint_ns};
     m->installing = false;
     enum status status = replica_open(&config, error, &m->replica);
     if (status == STATUS_OK)
@@ -742,7 +741,7 @@ void member_init(struct sim *sim, uint32_t index)
     addresses_init(sim, index);
     m->spare = index >= sim_initial_members(sim);
     if (draw_chance(prng_of(m), sim->options.old))
-        m->cluster_version = (uint16_t)draw_between(prng_of(m), 1, CLUSTER_VERSION_LATEST - 1);
+        m->cluster_version = CLUSTER_VERSION_FLOOR;
     clock_start(m);
     int64_t bound = sim->options.drift;
     if (bound > 0)

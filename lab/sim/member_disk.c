@@ -25,9 +25,9 @@ void member_wipe(struct sim_member *m)
     disk_wipe(&m->disk);
     m->identity.disk = prng_next(&m->sim->streams[STREAM_PROCESS]) | 1;
     m->identity.log = 0;
-    /* Its flags describe the first configuration. After a reconfiguration it must join instead, if
+    /* Its flags describe the members up to the raise of the cluster version. Later it must join, if
      * it is still a member. */
-    m->spare = m->sim->newest.number > 1;
+    m->spare = m->sim->newest.number > 2;
 }
 
 void member_unwipe(struct sim_member *m)

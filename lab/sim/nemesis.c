@@ -8,7 +8,6 @@
 #include "replica/recovery/state.h"
 #include "sim/internal.h"
 
-#include "sim/compressor.h"
 #include <stdio.h>
 
 #define TICK_NS (50 * MS)
@@ -735,7 +734,6 @@ static void watch_phase(struct sim *sim)
         heal_for_era(sim);
         if (progressed_and_converged(sim)) {
             phase_set(sim, PHASE_RECOVERY);
-            compression_upgrade_all(sim);
             heal_all(sim);
         } else if (quorum_lost(sim)) {
             end_unrecoverable(sim);
@@ -744,7 +742,7 @@ static void watch_phase(struct sim *sim)
         }
         break;
     case PHASE_RECOVERY:
-        if (progressed_and_converged(sim) && !compression_awaited(sim)) {
+        if (progressed_and_converged(sim)) {
             recovery_end(sim);
         } else if (quorum_lost(sim)) {
             end_unrecoverable(sim);

@@ -412,7 +412,7 @@ static void apply_batch(struct truth *t, struct bytes entry)
     for (uint32_t i = 0; i < header.count; i++) {
         struct command command;
         struct bytes encoded = read_bytes(&r, read_u32(&r));
-        if (command_decode_with(encoded, sim_compressor(0), &t->scratch, &command) == STATUS_OK)
+        if (command_decode_with(encoded, sim_compressor(), &t->scratch, &command) == STATUS_OK)
             apply_command(t, &command);
     }
     arena_reset(&t->scratch);

@@ -170,16 +170,10 @@ static bool cut_between(const struct sim *sim, uint32_t a, uint32_t b)
     return sim->links[a][b].cut || sim->links[b][a].cut;
 }
 
-static bool sends_probes(const struct sim_member *m)
-{
-    return m->cluster_version == 0 || m->cluster_version >= REPORT_CLUSTER_VERSION;
-}
-
-/* Could these members agree to ignore the leader? Those of an earlier release take no part. */
+/* Could these members agree to ignore the leader? */
 static bool connected_quorum(const struct sim *sim, uint32_t members)
 {
     for (uint32_t a = 0; a < sim->options.members; a++) {
-        members &= ~((uint32_t)!sends_probes(&sim->members[a]) << a);
         for (uint32_t b = 0; b < a; b++) {
             if ((members >> a & members >> b & 1) != 0 && cut_between(sim, a, b))
                 return false;
@@ -188,22 +182,11 @@ static bool connected_quorum(const struct sim *sim, uint32_t members)
     return forms_quorum(sim, members);
 }
 
-/* A member of an earlier release sends no probes. Its link to a peer is known only to the voters
- * that hear from that peer. */
-static bool link_known(const struct sim *sim, uint32_t index, uint32_t peer, uint32_t voters)
-{
-    bool known = sends_probes(&sim->members[index]) || index == peer;
-    for (uint32_t i = 0; i < sim->options.members; i++)
-        known |= i != index && (voters >> i & 1) != 0 && !cut_between(sim, i, peer);
-    return known;
-}
-
-static uint32_t reach_of(const struct sim *sim, uint32_t index, uint32_t voters)
+static uint32_t reach_of(const struct sim *sim, uint32_t index)
 {
     uint32_t reach = 0;
     for (uint32_t i = 0; i < sim->options.members; i++)
         reach += member_belongs(&sim->members[i]) && !cut_between(sim, index, i) &&
-                 link_known(sim, index, i, voters) &&
                  (member_works(&sim->members[i]) || sim->members[i].sickness != SICK_NONE);
     return reach;
 }
@@ -212,16 +195,15 @@ bool sickness_excuses(const struct sim *sim, const struct sim_member *m,
                       const struct sim_member *leader)
 {
     uint32_t voters = machines_healthy(sim) & machines_voting(sim);
-    bool transfers = sends_probes(leader);
     bool replaceable = connected_quorum(sim, voters & ~(1U << leader->index));
     bool cut = cut_between(sim, m->index, leader->index);
     /* Members count a link that is far too slow like a cut one. */
     if (!cut && leader->sickness != SICK_THROTTLED)
         return false;
-    uint32_t served = reach_of(sim, leader->index, UINT32_MAX) - !cut;
+    uint32_t served = reach_of(sim, leader->index) - !cut;
     for (uint32_t i = 0; i < sim->options.members; i++) {
-        if ((voters >> i & 1) != 0 && reach_of(sim, i, voters) > served &&
-            (replaceable || (transfers && !cut_between(sim, i, leader->index))))
+        if ((voters >> i & 1) != 0 && reach_of(sim, i) > served &&
+            (replaceable || !cut_between(sim, i, leader->index)))
             return false;
     }
     return true;

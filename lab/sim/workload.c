@@ -269,12 +269,6 @@ static void ask_era(struct ask *ask)
     struct text why = text_of(storage[1], sizeof storage[1]);
     struct replica_agreement now;
     uint32_t count = 0;
-    if (ask->workload->options->old > 0 && prng_below(prng, 100) < 50) {
-        request_init(&ask->request, on_other);
-        (void)replica_raise_version(replica, CLUSTER_VERSION_LATEST);
-        on_other(&ask->request, STATUS_OK, NULL);
-        return;
-    }
     while (engines_all[count] != NULL)
         count++;
     replica_agreement(replica, &now);
@@ -286,6 +280,7 @@ static void ask_era(struct ask *ask)
         draw_chance(prng, ask->workload->options->direct_acks) ? ACKS_DIRECT : ACKS_LEADER;
     if (change.acks == ACKS_DIRECT)
         change.engine = engine_multipaxos.name;
+    change.finishes_upgrade = ask->workload->options->old > 0 && draw_percent(prng, 30);
     if (ask->workload->options->ranks != 0) {
         const struct configuration *configuration =
             &machine_era(replica_machine(replica))->configuration;

@@ -23,8 +23,8 @@ extern const struct subcommand cmd_init;
 extern const struct subcommand cmd_demo, cmd_serve, cmd_proxy, cmd_agent, cmd_put, cmd_get, cmd_del,
     cmd_txn, cmd_watch, cmd_lease, cmd_queue, cmd_topic, cmd_lock, cmd_elect, cmd_barrier,
     cmd_status, cmd_member, cmd_user, cmd_role, cmd_auth, cmd_moment, cmd_compact, cmd_defrag,
-    cmd_alarm, cmd_snapshot, cmd_backup, cmd_archive, cmd_make_mirror, cmd_import, cmd_bench,
-    cmd_recover, cmd_journal, cmd_limit, cmd_plan, cmd_quorum, cmd_shard, cmd_bench_lock,
+    cmd_upgrade, cmd_alarm, cmd_snapshot, cmd_backup, cmd_archive, cmd_make_mirror, cmd_import,
+    cmd_bench, cmd_recover, cmd_journal, cmd_limit, cmd_plan, cmd_quorum, cmd_shard, cmd_bench_lock,
     cmd_bench_stream, cmd_bench_engines, cmd_apply;
 
 /* Parses, opens, runs and releases; argv[0] is the command's name. */

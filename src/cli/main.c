@@ -72,6 +72,7 @@ static const struct {
     {.command = &cmd_status, .heading = "Monitor and maintain"},
     {.command = &cmd_top},
     {.command = &cmd_member},
+    {.command = &cmd_upgrade},
     {.command = &cmd_limit},
     {.command = &cmd_compact},
     {.command = &cmd_defrag},

@@ -269,9 +269,8 @@ struct engine_status {
 
 /* One consensus algorithm. Its state begins with a struct local (local.h). */
 struct engine_ops {
-    const char *name;         /* as in --engine */
-    uint16_t id;              /* stored in the log with each era; never reused */
-    uint16_t cluster_version; /* required to switch to it (quorum/quorum.h); 0: any */
+    const char *name; /* as in --engine */
+    uint16_t id;      /* stored in the log with each era; never reused */
     /* Set if a ballot does not identify its leader, so any two phase 1 quorums must intersect. */
     bool electors_meet;
     bool direct_acks; /* it can run with engine_config.direct_acks */

@@ -116,10 +116,12 @@ void machine_listen(struct machine *machine, const struct machine_events *events
 
 /* --- Commands --------------------------------------------------------------------------------- */
 
-enum refusal machine_admit(struct machine *machine, const struct command *command,
-                           struct lease_writer *writers, struct arena *arena)
+/* The checks that precede a command's `apply`. */
+static enum refusal admit(struct machine *machine, const struct command *command)
 {
-    const struct authority authority = {&machine->users, machine->store, arena, writers, NULL};
+    struct arena *arena = &machine->scratch;
+    const struct authority authority = {&machine->users, machine->store, arena,
+                                        machine->lease_writers, NULL};
     enum refusal refusal = command_check_fields(command, UINT32_MAX);
     if (refusal == REFUSAL_NONE)
         refusal = authorize_command(&authority, command);
@@ -136,7 +138,6 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
 {
     struct command command;
     memset(&machine->result, 0, sizeof machine->result);
-    /* A command above the cluster version is refused, because some members may not know it. */
     struct compressor *compressor = machine->era.cluster_version >= CLUSTER_VERSION_FAST_COMPRESSION
                                         ? store_compressor(machine->store)
                                         : NULL;
@@ -145,11 +146,14 @@ static enum refusal apply_encoded(struct machine *machine, struct bytes encoded)
         store_report_damage(machine->store, store_revision(machine->store) + 1);
     if (status == STATUS_CORRUPT)
         return REFUSAL_VALUE_DAMAGED;
-    if (status != STATUS_OK || command_cluster_version(&command) > machine->era.cluster_version)
+    if (status != STATUS_OK)
         return REFUSAL_UNKNOWN_COMMAND;
+    /* Some members may not know a command above the cluster version. Old logs also hold commands
+     * that all members skipped for this reason, and that a replay must skip too. */
+    if (command_cluster_version(&command) > machine->era.cluster_version)
+        return REFUSAL_UPGRADE_UNFINISHED;
     machine->result.kind = command.kind;
-    enum refusal refusal =
-        machine_admit(machine, &command, machine->lease_writers, &machine->scratch);
+    enum refusal refusal = admit(machine, &command);
     if (refusal != REFUSAL_NONE)
         return refusal;
     if (machine->era.cluster_version >= CLUSTER_VERSION_COMPRESSION)
@@ -217,6 +221,13 @@ static enum batch_outcome batch_admit(struct machine *machine, const struct batc
     return BATCH_APPLIED;
 }
 
+/* Members of other releases skip the same commands, but may not be able to tell why. */
+static enum refusal for_digest(enum refusal refusal)
+{
+    bool skipped = refusal == REFUSAL_VALUE_DAMAGED || refusal == REFUSAL_UPGRADE_UNFINISHED;
+    return skipped ? REFUSAL_UNKNOWN_COMMAND : refusal;
+}
+
 static void batch_apply(struct machine *machine, const struct batch_header *header, struct reader r)
 {
     const struct machine_events *events = &machine->events;
@@ -229,9 +240,7 @@ static void batch_apply(struct machine *machine, const struct batch_header *head
         struct result *result = &machine->result;
         result->refusal = apply_encoded(machine, read_bytes(&r, read_u32(&r)));
         result->revision = store_revision(machine->store);
-        enum refusal folded =
-            result->refusal == REFUSAL_VALUE_DAMAGED ? REFUSAL_UNKNOWN_COMMAND : result->refusal;
-        machine->digest = hash_fold(machine->digest, (uint64_t)folded);
+        machine->digest = hash_fold(machine->digest, (uint64_t)for_digest(result->refusal));
         if (machine->answers && events->on_result != NULL)
             events->on_result(events->owner, header->sequence, i, result);
         arena_reset(&machine->scratch);
@@ -337,6 +346,14 @@ void machine_enable_compression(struct machine *machine)
     store_enable_compression(machine->store);
     machine->era.cluster_version =
         (uint16_t)max_u64(machine->era.cluster_version, CLUSTER_VERSION_COMPRESSION);
+}
+
+void machine_compress_values(struct machine *machine, bool fast)
+{
+    if (machine->era.cluster_version >= CLUSTER_VERSION_COMPRESSION)
+        store_enable_compression(machine->store);
+    if (fast && machine->era.cluster_version >= CLUSTER_VERSION_FAST_COMPRESSION)
+        store_prefer_fast_compression(machine->store);
 }
 
 struct keyspace *machine_keyspace(const struct machine *machine, unsigned id)

@@ -181,6 +181,9 @@ const struct users *machine_stored_users(const struct machine *machine);
 enum status machine_take_users(struct machine *machine, const struct users *users) MUST_CHECK;
 /* Before a backup is loaded: enables compression in the store, and raises the cluster version. */
 void machine_enable_compression(struct machine *machine);
+/* Lets the store compress, with `fast` in the fast format, as far as the cluster version of the
+ * applied log allows. */
+void machine_compress_values(struct machine *machine, bool fast);
 /* When a cluster is forced to go on without a quorum, acknowledged writes may be lost. This calls
  * `propose` with each command that a service needs to have applied in that case. */
 void machine_force_recovery(const struct machine *machine,

@@ -34,10 +34,6 @@ struct command_type {
     /* Executes the command and fills in machine->result, or returns a refusal and changes nothing.
      * NULL: the kind is valid only inside another command. */
     enum refusal (*apply)(struct machine *machine, const struct command *command);
-    /* Required if `apply` depends on the store, or on rows of a lower cluster version, and the
-     * command can raise the cluster version (trial.h): returns the refusal that they would cause,
-     * and changes nothing. */
-    enum refusal (*foresee)(struct machine *machine, const struct command *command);
     /* Describes the command for the audit log, without values or passwords. May be NULL. */
     void (*describe)(struct text *fields, const struct command *command);
     uint16_t

@@ -104,10 +104,6 @@ static inline void machine_emit(const struct machine *machine, unsigned service,
 /* code_list for a pointer whose count has the same name, and `_count`. */
 #define CODE_LIST(c, list, least) code_list(c, &(list), &list##_count, sizeof *(list), least)
 
-/* The checks that precede a command's `apply`. `writers`: see struct authority. */
-enum refusal machine_admit(struct machine *machine, const struct command *command,
-                           struct lease_writer *writers, struct arena *arena);
-
 /* Finds or creates the session of the origin. */
 struct session *machine_session_open(struct machine *machine, uint16_t origin);
 
@@ -140,8 +136,6 @@ enum refusal operation_check(const struct command *command, uint32_t ops_max, ui
  * slow to repeat when applying. */
 enum refusal operation_admit(const struct command *command);
 uint64_t operation_cost(const struct command *commands, uint32_t count);
-/* The refusal that operation_apply would return for this transaction. */
-enum refusal operation_foresee(struct machine *machine, const struct txn *txn);
 /* Executes a checked operation in its own revision, and fills in the zeroed result. A put must have
  * passed store_put_check. A refused transaction changes nothing. */
 enum refusal operation_apply(struct machine *machine, const struct command *command,

@@ -211,14 +211,8 @@ void identity_adopt(struct identity *own, const struct identity *received)
     }
 }
 
-enum answer {
-    ANSWER_NONE,
-    ANSWER_KNOWN,
-    ANSWER_URL_DROPPED, /* by a release that cannot store a URL of this length */
-};
-
-static enum answer ask_member(const struct local_member *m, const char *url, const char *own,
-                              uint32_t timeout_ms, struct text *why, struct identity *ret_found)
+static bool ask_member(const struct local_member *m, const char *url, const char *own,
+                       uint32_t timeout_ms, struct text *why, struct identity *ret_found)
 {
     struct buffer answer;
     buffer_init(&answer, mem_system(), ANSWER_MAX);
@@ -227,41 +221,28 @@ static enum answer ask_member(const struct local_member *m, const char *url, con
     if (status == STATUS_OK)
         status = identity_decode(buffer_bytes(&answer), ret_found);
     buffer_release(&answer);
-    if (status != STATUS_OK)
-        return ANSWER_NONE;
-    if (self_of(ret_found)->peer_urls_count > 0)
-        return ANSWER_KNOWN;
-    text_print(why, "%s", url);
-    return ANSWER_URL_DROPPED;
+    return status == STATUS_OK && self_of(ret_found)->peer_urls_count > 0;
 }
 
-/* `why` gets the last peer's answer. With a long URL all peers are asked, because each must be able
- * to dial it. While the cluster must exist, each timeout doubles the next, because all members may
- * be distant. */
-static enum answer ask_others(const struct local_member *m, struct identity *wanted,
-                              const char *own, uint32_t *timeout_ms, struct text *why)
+/* `why` gets the last peer's answer. While the cluster must exist, each timeout doubles the next,
+ * because all members may be distant. */
+static bool ask_others(const struct local_member *m, struct identity *wanted, const char *own,
+                       uint32_t *timeout_ms, struct text *why)
 {
-    struct identity found[2];
-    bool asks_all = strlen(own) >= IDENTITY_V4_URL_MAX;
-    bool known = false;
-    for (uint32_t i = 0; i < wanted->members_count && (!known || asks_all); i++) {
+    struct identity found;
+    for (uint32_t i = 0; i < wanted->members_count; i++) {
         const struct identity_member *other = &wanted->members[i];
-        enum answer answer = ANSWER_NONE;
-        if (other->node == wanted->self)
-            continue;
-        for (uint32_t u = 0; answer == ANSWER_NONE && u < other->peer_urls_count; u++) {
+        for (uint32_t u = 0; other->node != wanted->self && u < other->peer_urls_count; u++) {
             uint64_t late_ns = uv_hrtime() + *timeout_ms * MILLISECOND * 9 / 10;
-            answer = ask_member(m, other->peer_urls[u], own, *timeout_ms, why, &found[known]);
+            if (ask_member(m, other->peer_urls[u], own, *timeout_ms, why, &found)) {
+                identity_adopt(wanted, &found);
+                return true;
+            }
             if (m->config.bootstrap.existing && uv_hrtime() >= late_ns)
                 *timeout_ms = (uint32_t)min_u64(2 * (uint64_t)*timeout_ms, TRY_MS_MAX);
         }
-        if (answer == ANSWER_URL_DROPPED)
-            return answer;
-        known |= answer == ANSWER_KNOWN;
     }
-    if (known)
-        identity_adopt(wanted, &found[0]);
-    return known ? ANSWER_KNOWN : ANSWER_NONE;
+    return false;
 }
 
 /* A member with an empty directory asks its peers for its identity. It may have been added to a
@@ -284,14 +265,9 @@ static bool join_cluster(struct local_member *m, struct identity *wanted)
     }
     uint32_t timeout_ms = TRY_MS;
     for (uint32_t tries = 0; tries < TRIES_EXISTING; tries++) {
-        enum answer answer =
-            ask_others(m, wanted, spellings.urls[tries % spellings.count], &timeout_ms, &why);
-        if (answer == ANSWER_URL_DROPPED)
-            return text_fail(&m->error,
-                             "the member at %s runs a release that cannot dial a peer URL of more "
-                             "than %d bytes: upgrade all members first, or use a shorter URL",
-                             line, IDENTITY_V4_URL_MAX - 1);
-        if (answer == ANSWER_KNOWN || !exists) /* if unknown, it bootstraps with the others */
+        const char *url = spellings.urls[tries % spellings.count];
+        bool known = ask_others(m, wanted, url, &timeout_ms, &why);
+        if (known || !exists) /* if unknown, it bootstraps with the others */
             return true;
         /* No voter lists an observer as an initial member, so it can only wait to be added. */
         if (tries + 1 >= spellings.count && zoo_lines_is_observer(m))
@@ -418,8 +394,7 @@ static bool confirm_directory(struct local_member *m, struct identity *wanted)
     if (!identity_in_doubt(&m->identity, wanted))
         return true;
     struct identity found = *wanted;
-    return ask_others(m, &found, self_of(wanted)->peer_urls[0], &(uint32_t){TRY_MS}, &ignored) !=
-               ANSWER_KNOWN ||
+    return !ask_others(m, &found, self_of(wanted)->peer_urls[0], &(uint32_t){TRY_MS}, &ignored) ||
            identity_check_with_peer(&m->identity, &found, wanted, &m->error);
 }
 

@@ -306,10 +306,8 @@ static bool open_replica(struct local_member *m)
     if (m->forced || m->imported.revision > 0)
         warn_of_referrals(m);
     replica_use_packer(m->replica, mem_system_packer());
-    local_parts_open(m->replica,
-                     &(struct local_config){.wait_bytes = m->input_bytes / 4,
-                                            .checkpoint_ns = c->checkpoint_ns,
-                                            .checkpoint_consent = c->checkpoint_consent});
+    local_parts_open(m->replica, &(struct local_config){.wait_bytes = m->input_bytes / 4,
+                                                        .checkpoint_ns = c->checkpoint_ns});
     m->events = replica_events(m->replica);
     return true;
 }

@@ -123,7 +123,6 @@ struct member_config {
     bool lease_reads;
     bool local_reads;
     struct string_list read_prefixes;
-    bool checkpoint_consent;
     uint64_t checkpoint_ns;
     uint64_t staleness_ns;
     uint16_t uncertainty_ms;

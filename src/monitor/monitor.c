@@ -31,7 +31,7 @@ const struct sample *monitor_sample(const struct monitor *m, uint64_t back)
 
 static bool is_older(const struct replica_peer *peer)
 {
-    return peer->cluster_version != 0 && peer->cluster_version < REPORT_CLUSTER_VERSION;
+    return peer->cluster_version != 0 && peer->cluster_version < CLUSTER_VERSION_FLOOR;
 }
 
 /* A member of a release without reports sends only engine messages, so silence between followers

@@ -2,6 +2,8 @@
  * for programs, and as a line that `synod status` and the dashboard show unchanged. */
 #include "monitor/internal.h"
 
+#include "quorum/releases.h"
+
 enum level {
     LEVEL_OK,
     LEVEL_UNKNOWN,
@@ -273,6 +275,17 @@ static void add_distances(struct summary *s)
     end_line(s, "reads", "Local reads", say_unreported(s));
 }
 
+static void add_upgrade(struct summary *s)
+{
+    const struct era *era = machine_era(replica_machine(s->monitor->config.replica));
+    if (era->cluster_version != CLUSTER_VERSION_FLOOR)
+        return;
+    text_add(&s->line, "not finished, so a rollback is still possible. Once all members "
+                       "run " LATEST_VERSION_RELEASE
+                       " and you want to keep it, run `" FINISH_UPGRADE_COMMAND "`");
+    end_line(s, "upgrade", "Upgrade", LEVEL_NOTICE);
+}
+
 void summary_add(const struct monitor *m, json_t *document)
 {
     char line[768];
@@ -293,6 +306,7 @@ void summary_add(const struct monitor *m, json_t *document)
     add_retention(&s);
     add_limits(&s);
     add_distances(&s);
+    add_upgrade(&s);
     json_object_set_new(s.settings, "unreported", document_ids(&m->view, s.unreported));
     json_object_set_new(document, "settings", s.settings);
     json_object_set_new(document, "summary", s.lines);

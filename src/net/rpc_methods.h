@@ -93,6 +93,7 @@ static const struct rpc_traits rpc_table[] = {
     {"/synod.Cluster/Health", RPC_READ, RPC_PROXY},
     {"/synod.Cluster/Agreement", RPC_READ, RPC_PROXY},
     {"/synod.Cluster/Change", RPC_WRITE, RPC_MEMBER},
+    {"/synod.Cluster/FinishUpgrade", RPC_WRITE, RPC_MEMBER},
     {"/synod.Cluster/MemberAdd", RPC_WRITE, RPC_MEMBER},
     {"/synod.Cluster/MemberRemove", RPC_WRITE, RPC_MEMBER},
     {"/synod.Cluster/MemberPromote", RPC_WRITE, RPC_MEMBER},

@@ -145,14 +145,14 @@ member_set configuration_all(const struct configuration *configuration);
  * message carries its era's number, and an engine never sees those of another era. See
  * doc/formats/command.md for the format. */
 
-/* Members of different releases work together, so a new feature may be used only when all support
- * it. A cluster version stands for the commands, messages and snapshot fields that were introduced
- * together. This is the newest that this program supports.
- *
- * An era stores the version in effect. It starts at 1, and is raised when a command needs a higher
- * one (command_cluster_version in machine/command.h, replica/proposals/version.c). */
-#define CLUSTER_VERSION_LATEST 9
-/* 2: users, more engines; 3: log clock, locks, streams; 5: Consul; 6: shards */
+/* A cluster version stands for the commands, messages and snapshot fields that one release added.
+ * An era stores the version in effect. A log starts at version 1, and rises at least to the floor
+ * before it takes a write (replica/proposals/version.c). */
+#define CLUSTER_VERSION_LATEST 10
+#define CLUSTER_VERSION_FLOOR 9 /* the newest that the previous release supports */
+
+/* Only the state machine and the readers of stored data may ask about these.
+ * 2: users, more engines; 3: log clock, locks, streams; 5: Consul; 6: shards */
 #define CLUSTER_VERSION_STREAM_EXPIRY 9
 #define CLUSTER_VERSION_FAST_COMPRESSION 8 /* LZ4, and compressed values in the log */
 #define CLUSTER_VERSION_COMPRESSION 7

@@ -95,11 +95,6 @@ bool replica_backlogged(const struct replica *replica);
 bool replica_writable(const struct replica *replica);
 /* True if this member takes proposals itself, as a leader does. */
 bool replica_proposes(const struct replica *replica);
-/* Proposes to raise the cluster version. UNSUPPORTED: a member does not know that version. BUSY:
- * the members' versions are not known yet. */
-enum status replica_raise_version(struct replica *replica, uint16_t cluster_version);
-/* True if this incarnation bootstrapped the cluster, and has met no member below that version. */
-bool replica_began_at(const struct replica *replica, uint16_t cluster_version);
 
 /* --- The lessor: the one member that the log names to run timers on its own clock --------------*/
 

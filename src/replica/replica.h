@@ -37,10 +37,10 @@ struct replica_observer {
 };
 
 enum compression_mode {
-    COMPRESSION_AUTO, /* a new cluster takes the newest compression that its members support */
-    COMPRESSION_ON,   /* an existing one also takes CLUSTER_VERSION_COMPRESSION */
+    COMPRESSION_AUTO, /* LZ4; a restore may choose otherwise */
+    COMPRESSION_ON,   /* Zstandard, also for values that the log has in LZ4 */
     COMPRESSION_OFF,  /* this member compresses nothing, but reads what is compressed */
-    COMPRESSION_FAST, /* any cluster takes CLUSTER_VERSION_FAST_COMPRESSION */
+    COMPRESSION_FAST, /* LZ4 */
 };
 
 /* Everything that it points to must outlive the replica. */
@@ -78,7 +78,7 @@ struct replica_config {
     uint16_t uncertainty_ms; /* of the wall clock; 0: the world's estimate */
     uint32_t learners_max;   /* not counting those that await promotion; 0: one */
     uint64_t quota_bytes;
-    struct compressor *compressor; /* NULL: no cluster version with compression is supported */
+    struct compressor *compressor;
     enum compression_mode compression;
     uint64_t compression_backlog_bytes; /* may stay uncompressed under load; 0: default */
     uint64_t snapshot_bytes;            /* take a snapshot after so many bytes of log, */

@@ -25,7 +25,7 @@ typedef void (*request_done_fn)(struct request *request, enum status status,
 enum acks {
     ACKS_UNCHANGED,
     ACKS_LEADER,
-    ACKS_DIRECT, /* to every voter; if the cluster version must rise first, ask again */
+    ACKS_DIRECT, /* to every voter */
 };
 
 struct replica_change {
@@ -35,6 +35,7 @@ struct replica_change {
     uint64_t member;     /* the ID of the member that gets `rank`; 0: none */
     uint8_t rank;        /* quorum/quorum.h */
     enum acks acks;
+    bool finishes_upgrade; /* raises the cluster version to this member's newest */
 };
 
 enum member_verb {
@@ -143,8 +144,7 @@ uint16_t replica_uncertainty(const struct replica *r);
 /* Completes with OK once every clock that is no more uncertain than this member's has passed `ms`.
  * Returns false, without using the request, if that is minutes away. */
 bool replica_commit_wait(struct replica *replica, struct request *request, uint64_t ms);
-/* The limit for the keys and values of one put or transaction, from CLUSTER_VERSION_LARGE_WRITES
- * on. */
+/* The limit for the keys and values of one put or transaction. */
 #define REPLICA_WRITE_BYTES_MAX (32u * 1024 * 1024)
 
 /* Transfers the leadership to the voter with this ID. Completes with OK once it leads; otherwise
@@ -204,7 +204,6 @@ struct histogram {
 
 void histogram_add(struct histogram *histogram, uint64_t first, uint64_t value);
 
-#define REPORT_CLUSTER_VERSION 3 /* older members neither send nor receive reports */
 #define REPORT_SIZE_MAX 640
 
 /* What a peer's reports show. Unlike the engine's figures, it is known between any two members. */

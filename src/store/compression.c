@@ -23,6 +23,11 @@ void store_prefer_fast_compression(struct store *store)
     store->compression.fast |= list_empty(&store->savers);
 }
 
+void store_recompress_puts(struct store *store)
+{
+    store->compression.recompresses = true;
+}
+
 void store_enable_compression(struct store *store)
 {
     ensure(store->compression.host.algorithm != NULL);

@@ -89,12 +89,13 @@ void store_use_compressor(struct store *store, const struct store_compressor *co
 void store_report_damage(const struct store *store, int64_t revision);
 /* NULL if it has none. */
 struct compressor *store_compressor(const struct store *store);
-/* From now on values may be compressed, and snapshots have a format that earlier releases reject.
- */
+/* From now on values may be compressed, and snapshots have the format for that. */
 void store_enable_compression(struct store *store);
 /* From now on the cursor uses the fast format. This has no effect while the store is being saved,
  * because that snapshot may name a cluster version whose members cannot read it. */
 void store_prefer_fast_compression(struct store *store);
+/* From now on a value that arrives compressed is stored plain, and so left to the cursor. */
+void store_recompress_puts(struct store *store);
 bool store_compression_enabled(const struct store *store);
 /* An estimate of the bytes that the cursor has yet to pass. 0 exactly if it has nothing to do, or
  * compression is not enabled. */

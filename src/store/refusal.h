@@ -36,7 +36,7 @@ enum refusal {
     REFUSAL_MEMBER_NOT_ENOUGH_STARTED = 25, /* the others could not decide without it */
     REFUSAL_MEMBER_QUORUMS = 26,            /* the cluster's custom quorums would no longer fit */
     REFUSAL_MEMBER_UNHEALTHY = 27,          /* too few members are reachable */
-    REFUSAL_OLD_MEMBERS = 28,               /* not all members know this command yet */
+    REFUSAL_UPGRADE_UNFINISHED = 28,        /* the command is above the cluster version */
     REFUSAL_ROOT_MISSING = 29,              /* enabling authentication needs the user root */
     REFUSAL_ROOT_POWERLESS = 30,            /* that user needs the role root */
     REFUSAL_USER_EMPTY = 31,                /* no user name, or an unauthenticated request */

@@ -230,7 +230,7 @@ void store_put(struct store *store, const struct put *put)
                           .version = past != NULL ? past->version : before.version + 1,
                           .lease = put->ignore_lease ? before.lease : put->lease};
     struct store_change change = {.kv = kv, .sub = store->sub++};
-    if (put->compressed.bytes.size > 0) {
+    if (put->compressed.bytes.size > 0 && !store->compression.recompresses) {
         ensure(store->folds_checksums && !put->ignore_value);
         store_enable_compression(store);
         change.kv.value = put->compressed.bytes;

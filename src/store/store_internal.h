@@ -37,9 +37,10 @@ struct compaction {
 struct compression {
     struct store_compressor host; /* all zero: none */
     bool enabled;
-    bool distrusts; /* see store_distrust_snapshot */
-    bool fast;      /* see store_prefer_fast_compression */
-    int64_t mod;    /* the cursor is before (mod, sub) */
+    bool distrusts;    /* see store_distrust_snapshot */
+    bool fast;         /* see store_prefer_fast_compression */
+    bool recompresses; /* see store_recompress_puts */
+    int64_t mod;       /* the cursor is before (mod, sub) */
     uint32_t sub;
     uint64_t backlog;     /* kept also while it is not enabled */
     uint64_t saved;       /* the sum of version_saving */

@@ -11,6 +11,7 @@
 
 #include "journal/support_disk.c" /* NOLINT(bugprone-suspicious-include) */
 #include "service/local/part.h"
+#include "sim/compressor.h"
 
 #include <stdlib.h>
 
@@ -120,6 +121,8 @@ static void replica_boot(struct text *error)
                                     .election_ns = 100 * MS,
                                     .segment_bytes = 1 << 16,
                                     .record_bytes = 1 << 13,
+                                    .compressor = sim_compressor(),
+                                    .compression = COMPRESSION_OFF,
                                     .owner = &ready,
                                     .on_ready = rig_ready};
     if (replica_open(&config, error, &rig.replica) != STATUS_OK)

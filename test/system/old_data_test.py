@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Data directories, backups and archives of earlier releases open whole, take writes, and survive restarts.
 
-Every member must give the answers that the program which wrote the fixture gave. Unless the fixture predates rollback support,
-its file formats and its cluster version must stay as they are. make_fixtures.py writes the fixtures in test/system/data/.
+Every member must give the answers that the program which wrote the fixture gave. The cluster version must rise to the floor,
+and the file formats must stay as they are. make_fixtures.py writes the fixtures in test/system/data/.
 A fixture that names flags is opened with them, and keeps its compression.
 A directory of `synod init` keeps its CAs, passwords and keys, and still manages its cluster (fixture_init.py).
 """
@@ -24,6 +24,7 @@ import grpc
 import jute
 from fixture import Deployment
 
+FLOOR = 9  # the newest cluster version of the previous release
 AT_ONCE = 6  # fixtures; most of their time is spent waiting for elections
 
 
@@ -117,6 +118,11 @@ def check_directories(d: Deployment, expected: dict[str, Any]) -> None:
     notes, answers = expected["notes"], expected["answers"]
     flags = expected.get("flags", [])
     d.start(*flags, fixture.NO_SNAPSHOT)
+    for wanted, formats in zip(answers, expected.get("formats", [])):
+        if "configuration" in wanted and formats["cluster version"] != [FLOOR]:  # the rise is one reconfiguration
+            d.add_slot()  # which waits for it
+            now = fixture_data.read(d, d.members[0], notes, ["configuration"])["configuration"]
+            wanted["configuration"] |= {"era": wanted["configuration"]["era"] + 1, "slot": now["slot"]}
     compare(d, "at the first start", notes, answers)
     continue_work(d, notes)
     answers = write(d, notes, list(answers[0]))
@@ -128,8 +134,8 @@ def check_directories(d: Deployment, expected: dict[str, Any]) -> None:
     d.stop()
     if "uncompressed" in d.features:
         require_uncompressed(d.members[0])
-    if "formats" in expected:
-        require_equal("file formats", [fixture.formats(member) for member in d.members], expected["formats"])
+    found = [fixture.formats(member) for member in d.members]
+    require_equal("file formats", found, [formats | {"cluster version": [FLOOR]} for formats in expected.get("formats", found)])
     d.start(*flags)
     compare(d, "after a start from a new snapshot", notes, answers)
 

@@ -1,14 +1,15 @@
 #!/usr/bin/python3
-"""A rolling upgrade under load from the last release to this build, and the rolling rollback.
+"""A rolling upgrade under load from the last release to this build, the rolling rollback, and the end of the upgrade.
 
-Both run twice: with etcd clients only, at the lowest cluster version, and then with Redis streams and ZooKeeper as well.
-No acknowledged write is lost, no read is stale (verdict.py), and no file format or cluster version changes.
-In mixed clusters, members of each version recover from an empty disk, and the engine changes.
-If the release lacks a feature, that is turned on last: the cluster version rises only after the last member was upgraded.
-Otherwise the release raises the cluster version to the highest, and the upgrade and rollback run once more.
+Upgrade and rollback run twice: with etcd clients only, from the lowest cluster version, and then with Redis streams and
+ZooKeeper as well. No acknowledged write is lost, no read is stale (verdict.py), no file format changes, and the cluster
+version stays at the floor. In mixed clusters, members of each release recover from an empty disk, and the engine changes.
+After `synod upgrade finish`, the last release refuses to start, and changes nothing.
 Clusters without load are rolled back too, after an idle period and after a snapshot.
 """
+import json
 import os
+import pathlib
 import shutil
 import subprocess
 import sys
@@ -17,7 +18,6 @@ import time
 import cluster
 import fixture
 import jute
-import resp
 import verdict
 from clients import PREFIX, Client, Leaseholder, Operation, Prober, Watcher
 from protocol_load import StreamLoad, ZnodeLoad
@@ -27,29 +27,17 @@ IDLE_S = 4  # long enough for the records that a member writes when its log is q
 
 # The commit of the last release: members of one release and the next work together. Whoever makes a release
 # writes it here.
-RELEASE = "629a928b"
-# The last release without stream expiry.
-RELEASE_0_5 = "4d34e5d9"
-# The last release that ignores --era, and spells x509 identities as OpenSSL does.
-RELEASE_0_4 = "c4d0cfe9"
-# Other tests need this build as a member that has Consul's API, but is too old for agents.
-BEFORE_0_4 = "99dc942e"
-# Other tests need 0.2.0 as a member that is too old for Consul's API, sharding and compression.
-RELEASE_0_2 = "4733f3a"
-
-# Flags that must not raise the version of an existing cluster. Every member has them after its first start.
-IGNORED = ["--feature-gates=LeaseCheckpoint=true", "--experimental-enable-lease-checkpoint"]
-
-# For each release, the flags of the first start, which keep a new cluster at version 1.
-BOOTSTRAP = {commit: ["--value-compression=off"] for commit in (RELEASE, RELEASE_0_5, RELEASE_0_4, BEFORE_0_4)} | {RELEASE_0_2: IGNORED}
-
-# Flags that turn on a feature which the release lacks. It waits for the last member, and then rules out a rollback.
-NEWS = {RELEASE_0_2: ["--lease-checkpoint-interval=100ms"]}
+RELEASE = "61ad00cd"
+# Its newest cluster version.
+FLOOR = 9
+# The flags with which it keeps a new cluster at version 1.
+BOOTSTRAP = ["--value-compression=off"]
 
 
 @cluster.exclusively("release")
-def release(commit=RELEASE_0_2):
+def release():
     """Its program, built once from the history."""
+    commit = RELEASE
     folder = os.path.join(cluster.ROOT, "build", "releases", commit)
     binary = os.path.join(folder, "synod")
     if os.path.exists(binary):
@@ -77,7 +65,7 @@ def release(commit=RELEASE_0_2):
 class Upgrade:
     def __init__(self, run, made, old):
         self.run, self.made, self.prober = run, made, Prober(made, run.random.random())
-        self.programs = {"old": [old, "serve", *IGNORED], "new": [*run.server, *IGNORED]}
+        self.programs = {"old": [old, "serve"], "new": run.server}
         self.loads, self.zookeeper = [], False
         self.formats = None  # as the old version writes them
 
@@ -118,66 +106,44 @@ class Upgrade:
         for member in sorted(self.made.members, key=lambda member: member is leader):
             self.install(member, version)
 
-    def command(self, *words):
-        """Of the new version, by a member that has it."""
-        done = subprocess.run([self.run.binary, *words, "--endpoints", self.made.members[0].endpoint],
+    def attempt(self, *words, at=None):
+        """Runs the new release's command, and returns its exit code and output."""
+        done = subprocess.run([self.run.binary, *words, "--endpoints", (at or self.made.members[0]).endpoint, "--timeout=30s"],
                               text=True, capture_output=True, check=False)
-        text = (done.stdout + done.stderr).strip()
-        if done.returncode != 0:
+        return done.returncode, (done.stdout + done.stderr).strip()
+
+    def command(self, *words):
+        code, text = self.attempt(*words)
+        if code != 0:
             raise cluster.Failure(f"synod {' '.join(words)}: {text}")
         cluster.say(f"  {text}")
 
-    def set_limit(self, old):
-        """Leaves a file of limits on the members, which the old release must read or ignore after the rollback."""
-        if self.run.arguments.release not in (BEFORE_0_4, RELEASE_0_2):
-            self.command("limit", "set", "--host", "192.0.2.1", "--writes", "1")
-            return
-
-        def output(*words):
-            return subprocess.run([self.run.binary, *words, "--endpoints", self.made.members[0].endpoint],
-                                  text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False).stdout
-        cluster.wait_until("a limit reaches the new members only", lambda: all(
-            text in output("limit", "set", "--host", "192.0.2.1", "--writes", "1")
-            for text in (f"missed {old.name}: it runs an older release", "in effect on 2 of 3")), pause=0.5)
-
-    def era_is_refused(self, old):
-        """An old member must not make a change with a wrong --era, even if it cannot check the flag."""
-        reason = "cannot check --era" if self.run.arguments.release in (RELEASE_0_4, BEFORE_0_4, RELEASE_0_2) else "has changed the cluster"
-        done = subprocess.run([self.run.binary, "member", "remove", old.name, "--force", "--era=9999", "--endpoints", old.endpoint],
-                              text=True, capture_output=True, check=False)
-        if done.returncode != 1 or reason not in done.stderr:
-            raise cluster.Failure(f"--era at the old version: {done}")
-
-    def too_late(self, member):
-        """The log has what the old version does not know: it says so, and ends."""
-        member.stop()
-        self.run.server = self.programs["old"]
-        member.start()
-        cluster.wait_until(f"{member.name} ends", lambda: not member.alive())
-        if not any(words in member.log_tail(1) for words in ("use a newer one", "written by a newer version")):
-            raise cluster.Failure(f"{member.name} ended for another reason:\n{member.log_tail()}")
-        cluster.say(f"  {member.name} cannot go back any more")
-        self.start(member, "new")
+    def expect(self, wanted_code, wanted_text, *words, at=None):
+        code, text = self.attempt(*words, at=at)
+        if code != wanted_code or wanted_text not in " ".join(text.split()):
+            raise cluster.Failure(f"synod {' '.join(words)} exited with {code}, and said: {text}")
 
     def with_keys(self):
         one, two, three = self.made.members
-        self.install(one, "new")
+        self.stop(one)
         if self.formats["cluster version"] != [1]:
-            raise cluster.Failure(f"a rise of the cluster version would not show: the old version already has {self.formats}")
-        cluster.wait_until("a new member finds a cluster with old ones healthy", lambda: subprocess.run(
-            [self.run.binary, "status", "--endpoints", one.endpoint], capture_output=True, check=False).returncode == 0, pause=0.5)
+            raise cluster.Failure(f"the rise to the floor would not show: the old version already has {self.formats}")
+        self.formats["cluster version"] = [FLOOR]
+        self.start(one, "new")
+        cluster.wait_until("a new member finds a cluster with old ones healthy", lambda: self.attempt("status")[0] == 0, pause=0.5)
         self.command("member", "engine", "raft")
         self.install(two, "new")
-        self.set_limit(three)
-        self.era_is_refused(three)
+        self.command("limit", "set", "--host", "192.0.2.1", "--writes", "1")  # leaves a file that the old release must read
+        self.expect(1, f"first start this release on {three.name}", "upgrade", "finish")
+        self.expect(1, "start that release on every member first", "upgrade", "finish", at=three)
         self.install(three, "new")
-        cluster.wait_until("a warning that lease checkpoints stay off", lambda: "--lease-checkpoint-interval" in three.log_tail(1000))
+        self.large("put", "new")
         self.roll("old")
+        self.large("get", "new")
 
     def with_all_protocols(self):
         one, two, three = self.made.members
-        # A ZooKeeper listener raises the cluster version. That happens here, while all members run the old release.
-        self.zookeeper, self.formats = True, None
+        self.zookeeper = True
         for member in self.made.members:
             member.stop()
             self.start(member, "old")
@@ -193,47 +159,80 @@ class Upgrade:
         self.roll("old")
         self.install(one, "new", empty=True)  # only old members can
 
-    def with_compression(self):
-        one = self.made.members[0]
-        self.stop(one)
-        self.run.server = [*self.programs["old"], "--value-compression=lz4"]
-        jute.start(one)
-        cluster.wait_until("the cluster version rises", lambda: '"cluster-version":8' in one.log_tail(1000))
-        self.made.wait_healthy()
-        self.formats = {**self.formats, "cluster version": [8]}
-        for version in ("new", "old"):
-            self.large("put", version)  # written by the version that is about to be replaced
-            self.roll(version)
-        for version in ("new", "old"):
-            self.large("get", version)
-
     def large(self, verb, name):
         """Writes or reads a value that is large enough to be compressed. The history's check covers it."""
         key = f"{PREFIX}large-{name}"
         cluster.wait_until(f"a {verb} of a large value", lambda: self.prober.perform(
             Operation(self.prober.put(key, padding=4000) if verb == "put" else {"get": key}), 5).outcome == "ok")
 
-    def with_news(self, flags):
-        one, two, three = self.made.members
-        self.programs["new"] = [*self.programs["new"], *flags]
-        self.install(one, "new")
-        self.install(two, "new")
-        self.made.make_leader(one)
-        cluster.wait_until("the leader names the old member", lambda: f"upgrade {three.name} first" in one.log_tail(1000))
-        self.install(three, "new")  # checks that the formats are still the old ones
+    def finish(self):
+        self.large("put", "old")
+        self.roll("new")
+        self.large("get", "old")
+        self.expect(0, "run `synod upgrade finish`", "status")
+        for _ in range(2):
+            self.expect(0, f"Cluster version: {FLOOR + 1}", "upgrade", "finish")
+        self.formats["cluster version"] = [FLOOR + 1]
+        if "upgrade finish" in self.attempt("status")[1]:
+            raise cluster.Failure("the status still asks to finish the upgrade")
+        self.stop(self.made.members[1])
+        refuse_old_release(self.made.members[1], self.programs["old"], self.run)
+        self.start(self.made.members[1], "new")
 
-        def raised():
-            two.stop()
-            version = fixture.formats(two)["cluster version"]
-            self.start(two, "new")
-            return version > self.formats["cluster version"]
-        cluster.wait_until("the cluster version rises", raised, pause=1)
-        self.too_late(two)
+
+def refuse_old_release(member, old, owner):
+    """The stopped member's directory has what the old release does not know. It says so, and changes nothing."""
+    def contents():
+        return {path: path.read_bytes() for path in pathlib.Path(member.data).rglob("*")
+                if path.is_file() and path.name != "lock"}  # which has the process ID
+    before = contents()
+    owner.server = old
+    member.start()
+    cluster.wait_until(f"{member.name} ends", lambda: not member.alive())
+    if not any(words in member.log_tail(3) for words in ("use a newer one", "written by a newer version")):
+        raise cluster.Failure(f"{member.name} ended for another reason:\n{member.log_tail()}")
+    after = contents()
+    if changed := [str(path) for path in before.keys() | after.keys() if before.get(path) != after.get(path)]:
+        raise cluster.Failure(f"the old release changed {changed}")
+    cluster.say(f"  {member.name} cannot go back any more")
+
+
+def cluster_version(run, member):
+    done = subprocess.run([run.binary, "status", "--json", "--endpoints", member.endpoint], capture_output=True, check=False)
+    return json.loads(done.stdout).get("cluster_version")
+
+
+def without_a_voter(run, old):
+    """The cluster rises to the floor while a voter is down. The removal of that voter reaches it, although it is old."""
+    old = [old, "serve", *BOOTSTRAP]
+    made = run.cluster(name="absent", server=old).start()
+    one, two, three = made.members
+    three.stop()
+    for member in one, two:
+        member.stop()
+    made.server = run.server
+    for member in one, two:
+        member.start()
+    cluster.wait_until("the cluster reaches the floor", lambda: cluster_version(run, one) == FLOOR, pause=0.2)
+    cluster.wait_until("the removal", lambda: subprocess.run(
+        [run.binary, "member", "remove", three.name, "--endpoints", one.endpoint], capture_output=True, check=False).returncode == 0)
+    put(one, [b"written-after-the-removal"])
+    made.server = old
+    three.start()
+    cluster.wait_until("the old member leaves", lambda: not three.alive(), 120)
+    if "permanently removed" not in three.log_tail(5) or any(
+            b"written-after-the-removal" in path.read_bytes() for path in pathlib.Path(three.data).rglob("*") if path.is_file()):
+        raise cluster.Failure(f"{three.name} got a later write, or ended for another reason:\n{three.log_tail()}")
+    # Only the log has the raise, because no snapshot has been written since.
+    subprocess.run([run.binary, "upgrade", "finish", "--timeout=30s", "--endpoints", one.endpoint], capture_output=True, check=True)
+    one.stop()
+    refuse_old_release(one, old, made)
+    made.stop()
 
 
 def quiet_rollback(run, old, size, killed):
     """All members are rolled back at once, so that no peer can make up for a log that the old version misreads."""
-    old = [old, "serve", *BOOTSTRAP[run.arguments.release]]
+    old = [old, "serve", *BOOTSTRAP]
     made = run.cluster(size=size, name=f"quiet-{size}-{killed}", extra=["--snapshot-count", "100"], server=old).start()
     written = set()
 
@@ -244,7 +243,7 @@ def quiet_rollback(run, old, size, killed):
         made.start()
 
     for when, count in (("an idle period", 5), ("a snapshot", 250)):
-        restart([*run.server, *BOOTSTRAP[run.arguments.release]])
+        restart([*run.server, *BOOTSTRAP])
         keys = names(when.encode(), count)
         put(made.members[0], keys)
         written |= keys
@@ -259,51 +258,12 @@ def quiet_rollback(run, old, size, killed):
     made.stop()
 
 
-def expiry_rollback(run, old):
-    """Only an EXPIRE that takes effect rules out a rollback to 0.5. Later releases keep the expiry."""
-    old, new = ([*program, *BOOTSTRAP[run.arguments.release]] for program in ([old, "serve"], run.server))
-    made = run.cluster(size=1, name="expiry", server=new).start()
-    member, = made.members
-
-    def expect(commands, wanted):
-        answers = resp.Client(member.client_port).pipeline(*commands)
-        if answers[-len(wanted):] != wanted:
-            raise cluster.Failure(f"{commands}: {answers}")
-
-    def restart(server):
-        member.kill()
-        made.server = server
-        made.start()
-
-    expect(["XADD s 1 f v", "EXPIRE s soon", "EXPIRE none 9", "EXPIRE s 9 XX", "EXPIRE s 9 GT", "PERSIST s", "TTL s"], [0, 0, 0, 0, -1])
-    expect(["MULTI", "XADD t 1 f v", "DEL t", "EXPIRE t 9", "EXPIRE s 9 XX", "PERSIST s", "EXEC"], [["1-0", 1, 0, 0, 0]])
-    restart(old)
-    expect(["XLEN s"], [1])
-    restart(new)
-    expect(["XADD t 1 f v", "EXPIRE t 9000", "XADD t 2 f v"], ["1-0", 1, "2-0"])
-    restart(new if run.arguments.release == RELEASE_0_5 else old)
-    expect(["PERSIST t"], [1])
-    if run.arguments.release != RELEASE_0_5:
-        made.stop()
-        return
-    member.stop()
-    made.server = old
-    member.start()
-    cluster.wait_until("the old release refuses the data", lambda: not member.alive())
-    if not any(words in member.log_tail(1) for words in ("use a newer one", "written by a newer version")):
-        raise cluster.Failure(f"{member.name} ended for another reason:\n{member.log_tail()}")
-    made.stop()
-
-
 def test(run):
-    commit = run.arguments.release
-    old = run.arguments.old or release(commit)
-    cluster.side_by_side([lambda size=size, killed=killed: quiet_rollback(run, old, size, killed)
-                          for size in (1, 3) for killed in (False, True)], 300)
-    if commit in (RELEASE, RELEASE_0_5):
-        expiry_rollback(run, old)
+    old = run.arguments.old or release()
+    cluster.side_by_side([lambda: without_a_voter(run, old), *(
+        lambda size=size, killed=killed: quiet_rollback(run, old, size, killed) for size in (1, 3) for killed in (False, True))], 300)
     new = run.server
-    run.server = [old, "serve", *BOOTSTRAP[commit]]
+    run.server = [old, "serve", *BOOTSTRAP]
     made = run.cluster(extra=["--snapshot-count", "100"]).start()
     run.server = new
     endpoints = [(m.name, m.endpoint) for m in made.members]
@@ -317,10 +277,7 @@ def test(run):
     try:
         upgrade.with_keys()
         upgrade.with_all_protocols()
-        if commit in NEWS:
-            upgrade.with_news(NEWS[commit])
-        else:
-            upgrade.with_compression()
+        upgrade.finish()
         verdict.wait_acknowledged(workers, 200)
     finally:
         verdict.stop([*workers, *upgrade.loads])
@@ -333,6 +290,5 @@ def test(run):
 
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
-    parser.add_argument("--release", choices=list(BOOTSTRAP), default=RELEASE, help="the commit to upgrade from")
-    parser.add_argument("--old", metavar="BINARY", help="that release, if it is built already")
+    parser.add_argument("--old", metavar="BINARY", help="the last release, if it is built already")
     cluster.main(test, parser.parse_args(sys.argv[1:]))

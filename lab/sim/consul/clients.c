@@ -29,7 +29,6 @@ struct consul_client {
     uint64_t command; /* its hash */
     uint64_t sent_ns;
     uint64_t sent_slot;
-    uint64_t trial;   /* consul_model_try */
     uint32_t session; /* 0: none */
     bool created;     /* the session's creation was acknowledged */
     uint64_t renew_ns;
@@ -75,14 +74,11 @@ static void on_result(struct request *request, enum status status, const struct 
     struct consul_client *c = container_of(request, struct consul_client, call.request);
     struct consul_clients *all = c->call.all;
     sim_trace(all->w->sim, c->call.index, "consul answer", c->kind, status);
-    uint32_t index = c->call.index;
     c->call.index = NOWHERE;
     if (status != STATUS_OK)
         return;
-    bool tried = machine_era(replica_machine(sim_replica(all->w->sim, index)))->cluster_version <
-                 CONSUL_CLUSTER_VERSION;
     all->w->counts.consul_answers++;
-    consul_oracle_result(all->model, c->command, c->sent_slot, tried ? &c->trial : NULL, result);
+    consul_oracle_result(all->model, c->command, c->sent_slot, result);
     if (c->kind == COMMAND_CONSUL_SESSION_DESTROY || result->refusal == REFUSAL_CONSUL_NO_SESSION) {
         c->created = false;
     } else if (result->refusal == REFUSAL_NONE && (c->kind == COMMAND_CONSUL_SESSION_CREATE ||
@@ -113,7 +109,7 @@ static bool next_command(struct consul_client *c, struct consul_request *r,
         session->destroy_ns = session->destroy_ns != 0 ? session->destroy_ns : now;
         *ret_command = consul_draw_session(r, COMMAND_CONSUL_SESSION_DESTROY);
     } else if (all->commands < COMMANDS_MAX) {
-        all->commands += all->w->truth->cluster_version >= CONSUL_CLUSTER_VERSION;
+        all->commands += all->w->truth->cluster_version >= CLUSTER_VERSION_FLOOR;
         *ret_command = consul_draw_command(r);
     } else {
         return false;
@@ -138,7 +134,6 @@ static void send_command(struct consul_client *c)
     }
     c->kind = command.kind;
     c->command = consul_command_hash(w->mem, &command);
-    c->trial = consul_model_try(c->call.all->model, &command);
     c->sent_ns = sim_now(w->sim);
     c->sent_slot = w->truth->slot;
     replica_submit(r.replica, &c->call.request, &command);

@@ -237,17 +237,6 @@ static uint64_t (*const rules[])(struct consul_model *, const struct consul_comm
     [INDEX_OF(COMMAND_CONSUL_RAISE_INDEX)] = raise_index,
 };
 
-uint64_t consul_model_try(const struct consul_model *m, const struct command *command)
-{
-    static const struct plain_state nothing;
-    struct consul_model empty = {
-        .truth = m->truth, .sim = m->sim, .configuration = m->configuration, .index = 2};
-    uint64_t result = rules[INDEX_OF(command->kind)](&empty, CONSUL_COMMAND(command));
-    bool unchanged =
-        bytes_equal(bytes_of(&empty.state, sizeof nothing), bytes_of(&nothing, sizeof nothing));
-    return unchanged ? result : UINT64_MAX;
-}
-
 void consul_model_apply(struct truth *truth, const struct command *command)
 {
     struct consul_model *m = truth->consul;

@@ -85,8 +85,6 @@ struct consul_model {
 struct consul_model *consul_model_new(struct truth *truth, struct sim *sim);
 /* Called by the reference model with a Consul command, a TICK, or an ERA that took effect. */
 void consul_model_apply(struct truth *truth, const struct command *command);
-/* The hash of a command's result while the service has no data; UINT64_MAX if it would add some. */
-uint64_t consul_model_try(const struct consul_model *m, const struct command *command);
 struct consul_version *consul_model_at(const struct consul_model *m, uint64_t slot);
 bool consul_model_has_timers(struct consul_model *m);
 uint64_t consul_command_hash(struct mem *mem, const struct command *command);

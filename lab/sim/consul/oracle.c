@@ -62,14 +62,12 @@ static uint64_t result_hash(const struct result *result)
 }
 
 void consul_oracle_result(struct consul_model *m, uint64_t command, uint64_t sent_slot,
-                          const uint64_t *trial, const struct result *result)
+                          const struct result *result)
 {
     if (result->refusal != REFUSAL_NONE &&
         (result->refusal < REFUSAL_CONSUL_INVALID || result->refusal > REFUSAL_CONSUL_MEMBER_NODE))
-        return; /* for the quota or the cluster version; the state shows that it had no effect */
+        return; /* for the quota; the state shows that it had no effect */
     uint64_t hash = result_hash(result);
-    if (trial != NULL && *trial == hash)
-        return;
     for (uint32_t i = m->outcomes_count; i > 0 && m->outcomes[i - 1].slot > sent_slot; i--) {
         if (m->outcomes[i - 1].command == command && m->outcomes[i - 1].result == hash)
             return;

@@ -26,11 +26,9 @@ struct consul_query {
 
 /* A member has applied a slot, or has `installed` a snapshot. */
 void consul_oracle_state(struct oracle *oracle, const struct machine *machine, bool installed);
-/* The answer to a command with this hash, which was sent after the slot `sent_slot`.
- * `trial`: from consul_model_try if the member answered below CONSUL_CLUSTER_VERSION; otherwise
- * NULL. */
+/* The answer to a command with this hash, which was sent after the slot `sent_slot`. */
 void consul_oracle_result(struct consul_model *m, uint64_t command, uint64_t sent_slot,
-                          const uint64_t *trial, const struct result *result);
+                          const struct result *result);
 
 /* Reads a view at a member, and prepares to wait for `wait_ns`. */
 struct consul_query consul_query_begin(struct consul_model *m, struct replica *replica,

@@ -137,7 +137,7 @@ static void on_applied(struct request *request, enum status status, const struct
     if (call == NULL)
         return;
     call->answer.revision = result->revision;
-    if (result->refusal == REFUSAL_NONE && !call->scope_logged &&
+    if (result->refusal == REFUSAL_NONE && !call->scoped &&
         scope_fence(call, true) != REFUSAL_NONE) {
         call_answer(call, OUTCOME_UNKNOWN);
         return;
@@ -156,9 +156,7 @@ static void submit(struct call *call)
     if (!passes(call, scope_fence(call, true)) ||
         !passes(call, fence_command(machine, &command, &call->move->scratch)))
         return;
-    call->scope_logged =
-        call->scoped && machine_era(machine)->cluster_version >= FENCE_CLUSTER_VERSION;
-    if (call->scope_logged)
+    if (call->scoped)
         command.scope = call->move->prefix;
     request_init(&call->request, on_applied);
     replica_submit(replica_of(call), &call->request, &command);

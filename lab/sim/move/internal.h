@@ -109,7 +109,6 @@ struct call {
     enum cue cue;
     bool arrived;
     bool answered;
-    bool scope_logged;
     int64_t foreign_lease;
 };
 

@@ -20,7 +20,7 @@ static void on_result(void *owner, uint64_t sequence, uint32_t index, const stru
     (void)sequence;
     (void)index;
     batch->refusal = result->refusal;
-    if (command_decode_with(encoded, sim_compressor(0), &batch->arena, &command) == STATUS_OK)
+    if (command_decode_with(encoded, sim_compressor(), &batch->arena, &command) == STATUS_OK)
         judge_applied(batch->move, batch->side, &command, result);
 }
 

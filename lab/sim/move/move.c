@@ -110,7 +110,7 @@ void move_start(struct sim *source, struct sim *target)
         sim->move = move;
         move->machines[side] = machine_new(move->mem, &sim->newest);
         store_use_compressor(machine_store(move->machines[side]),
-                             &(struct store_compressor){.algorithm = sim_compressor(0)});
+                             &(struct store_compressor){.algorithm = sim_compressor()});
         list_init(&move->waiting[side]);
         restore_keep(
             move, side,

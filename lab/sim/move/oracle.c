@@ -171,7 +171,7 @@ void judge_snapshot(struct move *move, enum side side)
     struct machine *machine = move->machines[side];
     struct machine *loaded = machine_new(move->mem, machine_era(machine));
     store_use_compressor(machine_store(loaded),
-                         &(struct store_compressor){.algorithm = sim_compressor(0)});
+                         &(struct store_compressor){.algorithm = sim_compressor()});
     demand(move,
            transfer(move, machine_save(machine), machine_load(loaded, CLUSTER_VERSION_LATEST)),
            "boot", "the %s cannot load its own snapshot", side_names[side]);

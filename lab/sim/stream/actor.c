@@ -49,8 +49,7 @@ static void on_done(struct request *request, enum status status, const struct re
     enum command_kind kind = a->command.kind;
     sim_trace(w->sim, a->member, "stream answer", a->index, (uint64_t)status << 8 | refusal);
     think(a);
-    if (status != STATUS_OK || refusal == REFUSAL_OLD_MEMBERS ||
-        refusal == REFUSAL_UNKNOWN_COMMAND || refusal == REFUSAL_NO_SPACE)
+    if (status != STATUS_OK || refusal == REFUSAL_NO_SPACE)
         return;
     struct machine *machine = replica_machine(sim_replica(w->sim, a->member));
     w->counts.stream_answers++;
@@ -59,17 +58,9 @@ static void on_done(struct request *request, enum status status, const struct re
     if (kind == 0 || kind == COMMAND_STREAM_TAKE)
         return;
     ensure(result != NULL);
-    /* Below its cluster version, the model skips the command, and the answer comes from a trial. */
-    if (machine_era(machine)->cluster_version < command_cluster_version(&a->command))
-        demand(o,
-               refusal != REFUSAL_NONE ||
-                   STREAM_RESULT(result)->ids_count + STREAM_RESULT(result)->count == 0,
-               "model", "member %u reports an effect of command %x, which all members skipped",
-               a->member + 1, kind);
-    else
-        demand(o, stream_model_answered(o->model, machine_slot(machine) + 1, &a->command, result),
-               "model", "member %u answers command %x wrongly (refusal %d)", a->member + 1, kind,
-               refusal);
+    demand(o, stream_model_answered(o->model, machine_slot(machine) + 1, &a->command, result),
+           "model", "member %u answers command %x wrongly (refusal %d)", a->member + 1, kind,
+           refusal);
 }
 
 struct request *actor_request(struct actor *a)

@@ -207,7 +207,7 @@ static void wake(void *owner, uint64_t last)
     const struct tree_link *link = c->link;
     uint64_t timeout_ns = link->client.session.timeout_ms * WORKLOAD_MS;
     if (sim_violated(w->sim) ||
-        (w->stopped && (c != all->clients || w->truth->cluster_version < CLOCK_CLUSTER_VERSION ||
+        (w->stopped && (c != all->clients || w->truth->cluster_version < CLUSTER_VERSION_FLOOR ||
                         (last && link->open)))) {
         hang_up(w, c->link);
         hang_up(w, c->old);

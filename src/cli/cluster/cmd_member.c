@@ -190,12 +190,6 @@ static enum exit_code member_agree(struct session *session, const struct options
     if (code != EXIT_CODE_OK)
         return code;
     const Synod__AgreementResponse *response = session_response(session);
-    if (acks && strcmp(line, "direct") == 0 && !response->direct_acks) {
-        fprintf(
-            stderr,
-            "synod member: the member at this endpoint is too old for this command; upgrade it\n");
-        return EXIT_CODE_FAILED;
-    }
     if (session->json)
         print_agreement_json(response);
     else if (quorums)

@@ -68,12 +68,9 @@ const struct option serve_flags[] = {
              "2 GiB; negative: 64 GiB)"},
     {"value-compression", OPTION_STRING, .preset = "auto", .hint = "MODE",
      .choice = compression_mode_name,
-     .help = "compress values of 1 KiB to 4 MiB and their history, which rules out a rollback to "
-             "release 0.3.0. "
-             "auto: LZ4 in a new cluster, and no change in an existing one. "
-             "lz4: switch an existing cluster to LZ4. "
-             "on: like auto, but switch an uncompressed cluster to the slower Zstandard. "
-             "off: not on this member"},
+     .help = "how this member compresses values of 1 KiB to 4 MiB and their history. "
+             "auto and lz4: with LZ4. on: with Zstandard, which is slower and needs less memory. "
+             "off: not at all"},
     {"settings-stamp", OPTION_STRING, .hint = "TEXT",
      .help = "set by synod init and the Helm chart: identifies the settings, so that synod apply "
              "notices an outdated member. Unless it begins with helm-, the status advises "
@@ -191,11 +188,11 @@ const struct option serve_flags[] = {
              "members, and at most --election-timeout"},
     {"feature-gates", OPTION_LIST, .hint = "NAME=BOOL",
      .help = "etcd's feature gates. LeaseCheckpoint=true keeps the remaining time of leases across "
-             "leader changes and restarts, and rules out a rollback to 0.2.0"},
+             "leader changes and restarts"},
     {"lease-checkpoint-interval", OPTION_DURATION, .preset = "1m", .minimum = INT64_C(100000000),
      .maximum = INT64_C(86400000000000), .hint = "DURATION",
      .help = "with LeaseCheckpoint, how often the remaining time of an idle lease is logged, from "
-             "100ms to 24h; required to enable checkpoints in an existing cluster"},
+             "100ms to 24h"},
     {"experimental-enable-lease-checkpoint", OPTION_BOOL, .help = NULL},
     {"experimental-enable-lease-checkpoint-persist", OPTION_BOOL, .help = NULL},
     {"max-staleness", OPTION_DURATION, .preset = "0s", .maximum = INT64_C(86400000000000),

@@ -122,7 +122,6 @@ static void read_replica(struct serve *s)
     c->local_reads = flag_is(s, "read-mode", "local") || c->read_prefixes.count > 0;
     if (serve_lease_checkpoints(s))
         c->checkpoint_ns = (uint64_t)options_duration_ns(o, "lease-checkpoint-interval");
-    c->checkpoint_consent = options_given(o, "lease-checkpoint-interval");
     c->compression = options_string(o, "value-compression");
     c->staleness_ns = (uint64_t)options_duration_ns(o, "max-staleness");
     c->uncertainty_ms =

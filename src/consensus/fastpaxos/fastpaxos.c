@@ -154,7 +154,6 @@ static uint32_t fastpaxos_capacity(const void *engine)
 const struct engine_ops engine_fastpaxos = {
     .name = "fastpaxos",
     .id = 5,
-    .cluster_version = 2,
     .size = fastpaxos_size,
     .init = fastpaxos_init,
     .release = multipaxos_release,

@@ -353,7 +353,6 @@ static uint64_t mencius_fingerprint(const void *engine)
 const struct engine_ops engine_mencius = {
     .name = "mencius",
     .id = 4,
-    .cluster_version = 2,
     .owner = mencius_owner,
     .size = mencius_size,
     .init = mencius_init,

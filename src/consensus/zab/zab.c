@@ -268,7 +268,6 @@ static void on_heard(void *engine, const struct input *input, struct effects *fx
 const struct engine_ops engine_zab = {
     .name = "zab",
     .id = 3,
-    .cluster_version = 2,
     .electors_meet = true,
     .size = zab_size,
     .init = zab_init,

@@ -80,11 +80,6 @@ static struct failure of_refusal(enum refusal refusal)
         return (struct failure){ERROR_413,
                                 "The transaction would return or replace more than 32 MiB. Read "
                                 "fewer keys at once, or delete the tree in a separate request."};
-    case REFUSAL_OLD_MEMBERS:
-        return (struct failure){ERROR_500, "Consul's API needs a newer Synod on every member. "
-                                           "Upgrade the members that this member's log names."};
-    case REFUSAL_UNKNOWN_COMMAND:
-        return (struct failure){ERROR_500, "The cluster version is being raised. Try again."};
     case REFUSAL_CONSUL_INVALID:
         return (struct failure){ERROR_400, "A field is too long or has a zero byte. Keys may have "
                                            "8192 bytes, IDs 1024, names and addresses 512, and "

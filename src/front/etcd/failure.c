@@ -1,6 +1,7 @@
 /* etcd's error catalog: the server's faults, the refusals of the state machine, and the statuses of
  * replica requests. Clients compare the texts that etcd defines, so those must not change. */
 #include "front/etcd/handler.h"
+#include "quorum/releases.h"
 #include "service/lock/command.h"
 
 const struct failure failure_no_leader = {GRPC_UNAVAILABLE, "etcdserver: no leader"};
@@ -42,9 +43,9 @@ static const struct failure refusals[] = {
     [REFUSAL_READS_TOO_MUCH] = {GRPC_RESOURCE_EXHAUSTED,
                                 "grpc: trying to send message larger than max; request less at "
                                 "once: set a limit and read page by page, or request keys only"},
-    [REFUSAL_OLD_MEMBERS] = {GRPC_FAILED_PRECONDITION,
-                             "synod: the cluster has members of an older version: upgrade them "
-                             "first"},
+    [REFUSAL_UPGRADE_UNFINISHED] = {GRPC_FAILED_PRECONDITION,
+                                    "synod: this feature needs the new cluster version: upgrade "
+                                    "all members, and then run `" FINISH_UPGRADE_COMMAND "`"},
     [REFUSAL_ERA_OVER] =
         {GRPC_FAILED_PRECONDITION,
          "synod: another client has changed the cluster configuration: check it, then retry"},

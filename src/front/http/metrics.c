@@ -79,8 +79,7 @@ static void write_members(const struct replica_status *status, struct machine *m
         "Configuration number; increases with each change of members, quorums or algorithm.",
         era->number);
     metric_gauge(out, "synod_cluster_version",
-                 "The cluster version; rises with the first use of a new feature.",
-                 era->cluster_version);
+                 "The cluster version; rises when an upgrade is finished.", era->cluster_version);
     metric_info(out, "synod_oldest_release", "The oldest release that can run in this cluster.",
                 "release", oldest_release(era->cluster_version));
     metric_header(out, METRIC_GAUGE, "synod_members", "Members of the cluster.");

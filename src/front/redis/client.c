@@ -391,12 +391,8 @@ static void submit(struct redis_request *request)
 {
     struct redis_front *front = request->client->front;
     struct command command;
-    if ((expiry_is_new(request) && !redis_fresh(request)) || !redis_plan(request, &command))
+    if (!redis_plan(request, &command))
         return;
-    if (expiry_is_futile(request, &command, 0)) {
-        redis_run(request);
-        return;
-    }
     if (front_leaderless(front->carrier)) {
         (void)redis_succeeded(request, STATUS_NO_LEADER, false);
         return;
@@ -418,7 +414,7 @@ static void submit(struct redis_request *request)
 static bool is_plain_write(const struct redis_request *request)
 {
     return request->command != NULL && request->command->plan != NULL &&
-           !has_flag(request, REDIS_LARGE) && !expiry_is_new(request);
+           !has_flag(request, REDIS_LARGE);
 }
 
 /* Returns whether another write may join those in flight. */

@@ -5,7 +5,7 @@
 #define OK "+OK\r\n"
 #define SUBSCRIBING (REDIS_SUBSCRIBED | REDIS_PUSHED | REDIS_NO_MULTI)
 #define ALWAYS (REDIS_NO_AUTH | REDIS_SUBSCRIBED | REDIS_UNQUEUED)
-#define EXPIRING .run = redis_expire_nothing, .plan = redis_expire, .emit = redis_emit_expired
+#define EXPIRING .plan = redis_expire, .emit = redis_emit_expired
 
 static redis_run_fn help;
 

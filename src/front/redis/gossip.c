@@ -1,12 +1,10 @@
 /* What the members tell each other as sentinels: their ports of --listen-redis-urls, and that a
- * client was sent to the leader. The messages are broadcasts, which store nothing and
- * which older releases ignore. A cluster with neither such ports nor Sentinel clients sends none.
- * They wait for the cluster version of streams, which they would otherwise raise.
+ * client was sent to the leader. The messages are broadcasts, which store nothing. A cluster with
+ * neither such ports nor Sentinel clients sends none.
  *
  * A message is "MEMBER FLAGS PORT TLS_PORT MASTER". It has no host, so it cannot direct clients to
  * a machine outside the cluster. With GOSSIP_RELAY, "MEMBER PORT TLS_PORT" follows for each member
- * that the sender has heard of, because a member that is down cannot answer for itself. Release 0.6
- * ignores that part, or the whole message if it is long. */
+ * that the sender has heard of, because a member that is down cannot answer for itself. */
 #include "front/redis/internal.h"
 
 #include <inttypes.h>
@@ -147,8 +145,7 @@ void gossip_continue(struct redis_front *front)
         stream_subscribe(replica, &gossip->subscription);
     }
     /* Answers could otherwise arrive before the subscription is active. */
-    if (gossip->due != 0 && !gossip->sending && gossip->active &&
-        machine_era(replica_machine(replica))->cluster_version >= CLOCK_CLUSTER_VERSION)
+    if (gossip->due != 0 && !gossip->sending && gossip->active)
         send_due(gossip, front->carrier);
 }
 

@@ -361,14 +361,7 @@ bool redis_missing(const struct result *result);
 /* expiry.c */
 redis_plan_fn redis_expire;
 redis_emit_fn redis_emit_expired;
-redis_run_fn redis_ttl, redis_expire_nothing;
-/* Whether the request is an EXPIRE or PERSIST in a cluster that has not used expiry. It then needs
- * a state that is up to date, for expiry_is_futile. */
-bool expiry_is_new(const struct redis_request *request);
-/* Whether such a request, planned as `commands[at]`, would change nothing after the commands before
- * it. It is then answered by its `run`, so that it does not raise the cluster version. */
-bool expiry_is_futile(const struct redis_request *request, const struct command *commands,
-                      uint32_t at);
+redis_run_fn redis_ttl;
 
 /* groups.c: writes to groups */
 redis_plan_fn redis_xgroup_create, redis_xgroup_setid, redis_xgroup_destroy, redis_xgroup_consumer,

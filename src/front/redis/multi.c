@@ -138,8 +138,6 @@ static uint32_t plan_steps(struct redis_request *exec, struct request **requests
         if (access_command(client->call, &commands[count]) != REFUSAL_NONE)
             redis_fail_for(exec, "EXECABORT Transaction discarded because of: NOPERM for '%w'",
                            bytes_text(step->command->name));
-        if (expiry_is_futile(step, commands, count))
-            continue;
         request_init(&step->request, on_result);
         step->request.who = access_who(client->call);
         requests[count++] = &step->request;
@@ -187,16 +185,6 @@ static bool reserve_replies(struct redis_request *exec, const struct command *co
     return !exec->postponed;
 }
 
-/* Permissions, and the first use of expiry, are checked against the local state. */
-static bool plans_by_state(struct redis_client *client)
-{
-    list_each (at, &client->multi.steps) {
-        if (expiry_is_new(container_of(at, struct redis_request, link)))
-            return true;
-    }
-    return access_who(client->call) != NULL;
-}
-
 void redis_exec(struct redis_request *request, struct resp *out)
 {
     struct redis_client *client = request->client;
@@ -209,7 +197,8 @@ void redis_exec(struct redis_request *request, struct resp *out)
         redis_fail(request, "EXECABORT Transaction discarded because of previous errors.");
     if (front_leaderless(client->front->carrier))
         (void)redis_succeeded(request, STATUS_NO_LEADER, false);
-    if (request->error != NULL || (plans_by_state(client) && !redis_fresh(request)))
+    /* Permissions are checked against the local state. */
+    if (request->error != NULL || (access_who(client->call) != NULL && !redis_fresh(request)))
         return;
     struct request **requests = arena_alloc(arena, (multi->count + 1) * sizeof(struct request *));
     struct command *commands = arena_alloc(arena, (multi->count + 1) * sizeof *commands);

@@ -571,12 +571,12 @@ bool call_may_submit(struct call *call, const struct command *command)
             space_limits_admit(call, command));
 }
 
-/* A write that was submitted before the cluster version allowed a scope, or that names another
- * prefix's lease. It may have been applied, but its effect does not move with the prefix. */
+/* A write that names another prefix's lease may have been applied, but its effect does not move
+ * with the prefix. */
 static bool applied_behind_fence(const struct call *call, const struct result *result)
 {
-    return call->written && (!call->scope_logged || call->stream.foreign_lease != 0) &&
-           result->refusal == REFUSAL_NONE && call_fence_scope(call, true) != REFUSAL_NONE;
+    return call->written && call->stream.foreign_lease != 0 && result->refusal == REFUSAL_NONE &&
+           call_fence_scope(call, true) != REFUSAL_NONE;
 }
 
 static void on_done(struct request *request, enum status status, const struct result *result)
@@ -615,16 +615,12 @@ void call_submit(struct call *call, const struct command *command, call_applied_
         return;
     struct command scoped;
     call->written = true;
-    /* A proxy alone must not raise the cluster version, which would rule out a rollback. */
-    call->scope_logged =
-        call->stream.scope.size > 0 &&
-        machine_era(front_machine(call->front))->cluster_version >= FENCE_CLUSTER_VERSION;
-    if (call->scope_logged) {
+    if (call->stream.scope.size > 0) {
         scoped = *command;
         scoped.scope = buffer_bytes(&call->stream.scope);
+        command = &scoped;
     }
-    replica_submit(call->front->replica, call_when_applied(call, applied),
-                   call->scope_logged ? &scoped : command);
+    replica_submit(call->front->replica, call_when_applied(call, applied), command);
 }
 
 /* The leader's lease is checked before the call waits for its turn. The state then has every write

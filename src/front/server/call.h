@@ -39,7 +39,6 @@ struct call {
     struct list listening; /* in front->listening */
     bool needs_leader;     /* while it is in that list, or in a proxy */
     struct list lasting;   /* in front->lasting */
-    bool scope_logged;     /* its command names its scope */
     bool small_pieces;     /* memory was short when it last wrote */
     size_t waiting; /* its output that the transport has not taken, as far as the core knows */
     struct held_output *pending; /* output that waits for capacity */

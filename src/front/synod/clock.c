@@ -12,9 +12,9 @@ struct clock_query {
     struct revision_span candidates;
 };
 
-static const char not_kept[] = "synod: commit timestamps are not kept that far back (because of "
-                               "compaction, a restore, an import, a move, or a "
-                               "restart before their first use): request a later time or revision";
+static const char not_kept[] =
+    "synod: commit timestamps are not kept that far back (because of "
+    "compaction, a restore, an import or a move): request a later time or revision";
 static const char in_future[] =
     "synod: that time is in the future on this member: retry later, or check the clocks";
 
@@ -35,9 +35,8 @@ static void reply(struct call *call)
     reply_now(call, &response.base);
 }
 
-static void on_timestamps_kept(struct call *call, const struct result *result)
+static void answer_timestamp(struct call *call)
 {
-    (void)result;
     struct replica *replica = call->front->replica;
     struct clock_query *query = call->state;
     struct timestamp *timestamp = &query->timestamp;
@@ -65,15 +64,8 @@ static void call_timestamp(struct call *call, const void *message)
     }
     struct clock_query *query = call_state(call, sizeof *query);
     query->timestamp.revision = revision > 0 ? revision : current;
-    if (request->peek_revision > 0) {
-        on_timestamps_kept(call, NULL);
-        return;
-    }
-    query->wait = call->meter.waits = request->wait;
-    /* Continues at once, except on first use. That raises the cluster version, so that snapshots
-     * keep commit timestamps. The member submits this itself, not on behalf of a user. */
-    call_when_applied(call, on_timestamps_kept)->who = NULL;
-    (void)replica_close_timestamp(call->front->replica, &call->request, 0);
+    query->wait = call->meter.waits = request->wait && request->peek_revision <= 0;
+    answer_timestamp(call);
 }
 
 static void on_closed(struct call *call, const struct result *result)

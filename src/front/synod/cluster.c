@@ -1,5 +1,5 @@
-/* The service synod.Cluster: the health status, the request for a bootstrap, and reading and
- * changing the consensus algorithm. */
+/* The service synod.Cluster: the health status, the request for a bootstrap, reading and
+ * changing the consensus algorithm, and finishing an upgrade. */
 #include "front/http/pages.h"
 #include "front/synod/applied.h"
 #include "front/synod/internal.h"
@@ -97,6 +97,7 @@ static void agreement_reply(struct call *call)
     reply.engine = (char *)(uintptr_t)agreement.engine;
     reply.quorums = agreement.quorums;
     reply.direct_acks = agreement.direct_acks;
+    reply.cluster_version = machine_era(front_machine(call->front))->cluster_version;
     char *voters[MEMBERS_MAX];
     for (uint32_t i = 0; i < agreement.voters; i++)
         voters[i] = agreement.names[i];
@@ -111,19 +112,11 @@ static void call_agreement(struct call *call, const void *message)
     call_when_fresh(call, agreement_reply);
 }
 
-/* Direct acknowledgements may take a second reconfiguration. */
-struct second_step {
-    bool wants_direct;
-    uint32_t era; /* that the first one begins, if the client has named an era; otherwise 0 */
-};
-
-static void on_working(struct call *call);
-
 /* The change is in the log. A linearizable read shows that the new algorithm works. */
 static void on_changed(struct call *call, const struct result *result)
 {
     (void)result;
-    call_when_fresh(call, on_working);
+    call_when_fresh(call, agreement_reply);
 }
 
 static void submit(struct call *call, const struct replica_change *change)
@@ -133,19 +126,6 @@ static void submit(struct call *call, const struct replica_change *change)
     text_add(&why, "synod: ");
     if (!replica_change(call->front->replica, call_when_applied(call, on_changed), change, &why))
         call_fail_text(call, GRPC_INVALID_ARGUMENT, buffer);
-}
-
-/* The first reconfiguration may only have raised the cluster version. */
-static void on_working(struct call *call)
-{
-    struct second_step *step = call->state;
-    bool again = step->wants_direct && !machine_era(front_machine(call->front))->direct_acks;
-    step->wants_direct = false;
-    if (again)
-        submit(call, &(struct replica_change){
-                         .era = step->era, .engine = "", .quorums = "", .acks = ACKS_DIRECT});
-    else
-        agreement_reply(call);
 }
 
 static void audit_change(struct call *call, const struct replica_change *change)
@@ -173,17 +153,30 @@ static void call_change(struct call *call, const void *message)
                                     .quorums = request->quorums,
                                     .member = request->member,
                                     .rank = (uint8_t)request->rank};
-    struct second_step *step = call_state(call, sizeof *step);
-    step->wants_direct = strcmp(request->acks, "direct") == 0;
-    step->era = request->era != 0 ? request->era + 1 : 0;
-    if (step->wants_direct || strcmp(request->acks, "leader") == 0)
-        change.acks = step->wants_direct ? ACKS_DIRECT : ACKS_LEADER;
+    if (strcmp(request->acks, "direct") == 0)
+        change.acks = ACKS_DIRECT;
+    else if (strcmp(request->acks, "leader") == 0)
+        change.acks = ACKS_LEADER;
     if (!call_require(call, request->rank <= UINT8_MAX, "synod: the highest rank is 255") ||
         !call_require(call, change.acks != ACKS_UNCHANGED || request->acks[0] == '\0',
                       "synod: acks must be leader or direct"))
         return;
     audit_change(call, &change);
     submit(call, &change);
+}
+
+static void call_finish_upgrade(struct call *call, const void *message)
+{
+    (void)message;
+    if (machine_era(front_machine(call->front))->cluster_version == CLUSTER_VERSION_LATEST) {
+        agreement_reply(call);
+        return;
+    }
+    char buffer[32];
+    struct text fields = text_of(buffer, sizeof buffer);
+    text_print(&fields, ",\"cluster-version\":%d", CLUSTER_VERSION_LATEST);
+    audit_fields(call, &fields);
+    submit(call, &(struct replica_change){.engine = "", .quorums = "", .finishes_upgrade = true});
 }
 
 const struct method agreement_methods[] = {
@@ -193,6 +186,7 @@ const struct method agreement_methods[] = {
     {"Applied", NULL, ACCESS_ROOT, .diagnostic = true, .request = call_applied},
     {"Agreement", NULL, ACCESS_USER, .request = call_agreement},
     {"Change", NULL, ACCESS_ROOT, .fresh = true, .request = call_change},
+    {"FinishUpgrade", NULL, ACCESS_ROOT, .fresh = true, .request = call_finish_upgrade},
     {"MemberAdd", NULL, ACCESS_ROOT, .fresh = true, .request = call_member_add},
     {"MemberRemove", NULL, ACCESS_ROOT, .fresh = true, .request = call_member_remove},
     {"MemberPromote", NULL, ACCESS_ROOT, .fresh = true, .request = call_member_promote},

@@ -2,7 +2,6 @@
 #include "front/synod/internal.h"
 #include "service/consul/read.h"
 
-/* The first Consul command raises the cluster version, which only an operator may cause. */
 static bool consul_in_use(struct call *call)
 {
     if (consul_indexes(front_machine(call->front))->latest == 0)

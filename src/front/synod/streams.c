@@ -700,13 +700,7 @@ static void call_stream_purge(struct call *call, const void *message)
     const struct command command = {
         .kind = COMMAND_STREAM_CUT,
         .payload = STREAM_PAYLOAD(message_bytes(request->stream), .cut = {.trim = trim})};
-    /* Refuse here, because the cluster's first stream command could raise the cluster version. */
-    struct stream_info stream;
-    if (access_command(call, &command) == REFUSAL_NONE &&
-        !streams_find(call_streams(call), message_bytes(request->stream), &stream))
-        call_refuse(call, REFUSAL_NO_STREAM);
-    else
-        call_submit(call, &command, on_purged);
+    call_submit(call, &command, on_purged);
 }
 
 const struct method stream_methods[] = {

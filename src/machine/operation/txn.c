@@ -247,11 +247,6 @@ static enum refusal txn_prepare(struct txn_run *run, const struct txn *txn)
     return refusal;
 }
 
-enum refusal operation_foresee(struct machine *machine, const struct txn *txn)
-{
-    return txn_prepare(&(struct txn_run){.store = machine->store, .arena = &machine->scratch}, txn);
-}
-
 static inline enum refusal run_operation(struct txn_run *run, const struct command *command,
                                          struct result *result)
 {

@@ -70,14 +70,10 @@ bool replay_load(struct replay *replay, struct bytes piece, struct text *error)
 static void settle(struct machine *machine)
 {
     struct store *store = machine_store(machine);
-    uint16_t cluster_version = machine_era(machine)->cluster_version;
     store_skip_compaction_hash(store);
     while (store_work(store, UINT32_MAX))
         continue;
-    if (cluster_version >= CLUSTER_VERSION_COMPRESSION)
-        store_enable_compression(store);
-    if (cluster_version >= CLUSTER_VERSION_FAST_COMPRESSION)
-        store_prefer_fast_compression(store);
+    machine_compress_values(machine, true);
     while (store_compression_backlog(store) > COMPRESSION_BACKLOG &&
            store_compress(store, COMPRESSION_SLICE))
         continue;

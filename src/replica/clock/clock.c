@@ -148,8 +148,7 @@ static void submit_tick(struct replica *r, struct request *request)
  * Once a later timestamp is in the log, such a batch gets that one. */
 bool replica_close_timestamp(struct replica *r, struct request *request, uint64_t ms)
 {
-    if (ms < timestamps_closed(r->machine) &&
-        machine_era(r->machine)->cluster_version >= CLOCK_CLUSTER_VERSION) {
+    if (ms < timestamps_closed(r->machine)) {
         request_finish(request, replica_serving(r), &(struct result){0});
         return true;
     }

@@ -26,7 +26,6 @@ struct probe {
     member_set outdone; /* its judgement */
     member_set fast;    /* the links from these have passed a trial of their bandwidth */
     uint64_t delay_ns[MEMBERS_MAX]; /* by which each round trip exceeds the usual one */
-    /* The rest is zero in the probes of 0.6. */
     uint64_t usual_ns[MEMBERS_MAX]; /* the usual round trips; 0: unknown */
     uint64_t lease_ns;              /* read_leases_recorded, but at least 1 microsecond */
     uint16_t successor;             /* to which it is transferring the leadership, */

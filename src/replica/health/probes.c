@@ -319,7 +319,7 @@ void probes_send(struct replica *r, member_set outdone)
         uint64_t held = message.id - peer->arrived_ns;
         if (peer->incarnation != 0 && held < max_u64(own->period_ns, r->probes->of[i].period_ns))
             message.echo = peer->stamp + held;
-        if (node != r->self && metadata_of(r, node).cluster_version >= REPORT_CLUSTER_VERSION)
+        if (node != r->self && metadata_of(r, node).incarnation != 0)
             replica_send(r, node, &message, trial != NULL && (tried >> i & 1) != 0 ? trial : plain);
     }
     blob_drop(plain);

@@ -14,11 +14,8 @@
 static void check_configuration(const struct replica *r)
 {
     const struct era *logged = machine_era(r->machine);
-    const struct store *store = machine_store(r->machine);
     ensure(r->era.number == logged->number && r->era.slot <= machine_slot(r->machine));
     ensure(logged->cluster_version <= r->config.cluster_version);
-    ensure(logged->cluster_version >= CLUSTER_VERSION_COMPRESSION ||
-           store_size(store) == store_logical_size(store));
 }
 
 static void check_role(const struct replica *r)

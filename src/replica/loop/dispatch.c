@@ -131,6 +131,8 @@ void dispatch_message(void *owner, uint16_t from, struct bytes header, struct bl
     bool handshake = message.kind == MESSAGE_HANDSHAKE && index >= 0;
     if (r->failed && !(handshake && r->diverged))
         return;
+    if (handshake && !version_admits(r, index, &message))
+        return;
     if (message.kind == MESSAGE_HANDSHAKE && !bootstrap_admits(r, &message))
         return;
     if (!handshake && voter_is_reverted(r)) {

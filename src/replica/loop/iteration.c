@@ -36,7 +36,6 @@ static void on_heartbeat(struct replica *r, uint64_t now)
     removal_tick(r);
     if (!r->ready && r->loop->publish.kind == REQUEST_NONE && replica_serving(r) == STATUS_OK)
         replica_publish(r); /* it was refused, for example while a snapshot was loaded */
-    version_tick(r);
     change_tick(r, now);
     if (handover_by_placement(r, now, &node))
         transfer(r, node);
@@ -67,7 +66,7 @@ static void send_reads(struct replica *r)
 {
     /* A new cluster reconfigures once. Health checks read, and must not succeed just before that.
      */
-    if (!r->ready && version_awaits_compression(r))
+    if (version_cluster_is_new(r))
         return;
     for (uint32_t kind = 0; kind < READS_KINDS; kind++) {
         struct input input = {INPUT_READ, .covered = kind == READS_COVERED,
@@ -212,6 +211,7 @@ void replica_iterate(void *owner)
     for (int i = 0; i < TIME_STEPS_MAX && r->ops->wake(r->engine) <= now; i++)
         replica_step(r, (struct input){.kind = INPUT_TIME});
     lessor_tick(r, now);
+    version_tick(r, now, replica_is_lessor(r));
     log_clock_tick(r, now);
     r->hooks.tick(r->hooks.owner, now);
     install_restate_if_needed(r);

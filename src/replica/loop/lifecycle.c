@@ -179,9 +179,6 @@ static enum status open_once(const struct replica_config *config, struct scan_sk
         r->observer = *config->observer;
     if (config->cluster_version == 0)
         r->config.cluster_version = CLUSTER_VERSION_LATEST;
-    if (config->compressor == NULL) /* it could not read what later versions store */
-        r->config.cluster_version =
-            (uint16_t)min_u64(r->config.cluster_version, CLUSTER_VERSION_COMPRESSION - 1);
     if (config->record_bytes == 0)
         r->config.record_bytes = ENTRY_BYTES_MAX + ENTRY_RECORD_OVERHEAD;
     r->world = config->world;
@@ -284,7 +281,7 @@ static void on_published(struct request *request, enum status status, const stru
     (void)result;
     /* This command may share its entry with a reconfiguration, whose election is still ahead. */
     bool era_ends = !r->ready && machine_era(r->machine)->number > r->era.number;
-    if (status == STATUS_OK && (era_ends || version_raise_for_compression(r))) {
+    if (status == STATUS_OK && era_ends) {
         replica_publish(r); /* so that the reconfiguration is over before clients come */
     } else if (status == STATUS_OK && !r->ready) {
         r->ready = true;

@@ -17,7 +17,7 @@
 #include "replica/storage/storage.h"
 
 #define WALL_MS_MAX (UINT64_C(1) << 52)
-/* Marks a report whose payload is a bulletin. Earlier releases drop it for its impossible time. */
+/* Marks a report whose payload is a bulletin. */
 #define WALL_MS_BULLETIN UINT64_MAX
 
 /* NULL if the node is not a member, or has not reported. */
@@ -40,7 +40,7 @@ void replica_report(struct replica *r, struct bytes report)
                                   .inner = report};
         if (contact->node == node)
             message.echo = contact->stamp + (message.id - contact->known.report_ns);
-        if (node != r->self && metadata_of(r, node).cluster_version >= REPORT_CLUSTER_VERSION)
+        if (node != r->self && metadata_of(r, node).incarnation != 0)
             replica_send(r, node, &message, NULL);
     }
 }
@@ -58,7 +58,7 @@ void replica_bulletin(struct replica *r, struct bytes body)
         uint16_t node = r->era.configuration.members[i].node;
         struct message message = {
             .kind = MESSAGE_REPORT, .wall_ms = WALL_MS_BULLETIN, .inner = bytes_text("b")};
-        if (node != r->self && metadata_of(r, node).cluster_version >= REPORT_CLUSTER_VERSION)
+        if (node != r->self && metadata_of(r, node).incarnation != 0)
             replica_send(r, node, &message, payload);
     }
     blob_drop(payload);

@@ -119,34 +119,6 @@ static enum refusal draft_remove(const struct replica *r, struct era *next, uint
     return !voted || survives(r, next, 0) ? REFUSAL_NONE : REFUSAL_MEMBER_NOT_ENOUGH_STARTED;
 }
 
-/* Releases that know only cluster version 3 drop a member with a long URL from their peers, and
- * then tell it that it was removed. They also misread the zone of an IPv6 address. The version
- * itself need not rise. */
-#define NEW_URLS_CLUSTER_VERSION 4
-
-static bool has_zone(struct bytes url)
-{
-    (void)bytes_cut(&url, '[');
-    struct bytes host = bytes_cut(&url, ']');
-    return host.size > 0 && memchr(host.data, '%', host.size) != NULL;
-}
-
-static bool all_can_dial(struct replica *r, const struct member_change *change)
-{
-    char line[512];
-    struct text why = text_of(line, sizeof line);
-    for (uint32_t i = 0; i < change->peer_urls_count && why.size == 0; i++) {
-        if (change->peer_urls[i].size >= IDENTITY_V4_URL_MAX)
-            text_print(&why, "refused a peer URL of more than %d bytes: ", IDENTITY_V4_URL_MAX - 1);
-        else if (has_zone(change->peer_urls[i]))
-            text_add(&why, "refused a peer URL with an IPv6 zone: ");
-    }
-    if (why.size == 0 || version_supported(r, NEW_URLS_CLUSTER_VERSION, &why))
-        return true;
-    replica_log(r, LOG_WARN, line);
-    return false;
-}
-
 void replica_change_member(struct replica *r, struct request *request,
                            const struct member_change *change)
 {
@@ -170,8 +142,6 @@ void replica_change_member(struct replica *r, struct request *request,
     }
     if (refusal != REFUSAL_NONE)
         request_refuse(request, refusal);
-    else if (!all_can_dial(r, change))
-        request_refuse(request, REFUSAL_OLD_MEMBERS);
     else if (change->verb == MEMBER_UPDATE)
         replica_submit(r, request, &(struct command){.kind = COMMAND_MEMBER, .member = published});
     else
@@ -198,6 +168,7 @@ void replica_go_alone(struct replica *r, struct request *request)
     configuration->members[0].awaits = false;
     configuration->count = 1;
     configuration->quorums = quorum_majority(1);
+    next.cluster_version = r->config.cluster_version;
     submit(r, request, &next, NULL);
 }
 
@@ -287,12 +258,19 @@ static bool choose_acks(const struct replica *r, enum acks acks, const struct en
         text_bytes(why, members_name(r, local_reader(r)));
         return text_fail(why, ", and any other member that uses them, without these flags");
     }
-    /* An older member must be able to read the configuration that tells it to stop. */
-    if (next->direct_acks && next->cluster_version < CLUSTER_VERSION_DIRECT_ACKS) {
-        next->cluster_version = CLUSTER_VERSION_DIRECT_ACKS;
-        next->direct_acks = false;
-    }
     return true;
+}
+
+/* The reconfiguration fails if another came first, so no unchecked member can gain a vote. */
+static bool choose_newest_version(const struct replica *r, struct era *next, struct text *why)
+{
+    member_set lagging = version_lagging_members(r);
+    next->cluster_version = r->config.cluster_version;
+    if (lagging == 0)
+        return true;
+    text_add(why, "the upgrade cannot be finished yet: first start this release on ");
+    members_names(r, lagging, why);
+    return text_fail(why, ", or remove a member that will not return");
 }
 
 static bool choose(const struct replica *r, const struct replica_change *change, struct era *next,
@@ -306,9 +284,7 @@ static bool choose(const struct replica *r, const struct replica_change *change,
         return text_fail(why, "there is no consensus engine of that name in this version");
     if (!choose_acks(r, change->acks, engine, next, why))
         return false;
-    if (engine->id != next->engine && engine->cluster_version > next->cluster_version)
-        next->cluster_version = engine->cluster_version;
-    if (!version_supported(r, next->cluster_version, why))
+    if (change->finishes_upgrade && !choose_newest_version(r, next, why))
         return false;
     next->engine = engine->id;
     if (change->member != 0) {

@@ -1,20 +1,14 @@
 /* Decides whether a write may enter the log: the member must be serving, and there must be backlog
- * capacity, quota, disk space and a sufficient cluster version.
+ * capacity, quota and disk space.
  *
  * A write that exceeds the memory quota also raises the NOSPACE alarm, which makes every member
  * refuse writes until an operator clears it. Reads, deletions, compactions and releases of locks
  * (release.c) continue.
  *
- * A request raises the cluster version only if a trial, a dry run on the local state
- * (machine/trial.h), shows that it needs to.
- * Otherwise it enters the log at the old version, where all members skip it. Its answer comes from
- * a second trial at that position, so it is linearizable even if this member was behind.
- *
  * Invariant: the alarm is raised only after a linearizable read. A member that is behind could
  * otherwise raise it again after the others have freed space. */
 #include "replica/proposals/proposals.h"
 
-#include "machine/trial.h"
 #include "replica/proposals/release.h"
 #include "replica/reads/reads.h"
 #include "replica/storage/storage.h"
@@ -35,7 +29,7 @@ void admission_init(struct replica *r)
 static bool is_freeing_memory(struct replica *r)
 {
     return store_compacting(machine_store(r->machine)) || compression_backlog(r) > 0 ||
-           version_awaits_compression(r);
+           version_is_below_floor(r);
 }
 
 static void on_fresh(struct request *request, enum status status, const struct result *result)
@@ -88,53 +82,15 @@ static bool space_admits(struct replica *r, const struct command *command)
     return !(bulk && quota_is_full(r, cost + quota / 4)) && admission_has_space(r, cost);
 }
 
-/* In `request.subject`: the write is in the log without the cluster version that it needs. */
-#define ON_TRIAL 1
-
-static bool is_futile(struct replica *r, const struct request *request,
-                      const struct command *command)
+static enum status add_to_batch(struct replica *r, struct request *const *requests,
+                                const struct command *commands, uint32_t count)
 {
-    struct command asked = *command;
-    if (request->who != NULL)
-        asked.who = request->who;
-    struct trial trial = trial_run(r->machine, &asked);
-    trial_end(&trial);
-    return trial.futile;
-}
-
-/* Raises the cluster version, unless the commands are going to be refused. */
-static enum status raise_for(struct replica *r, uint16_t version, struct request *const *requests,
-                             const struct command *commands, uint32_t count, bool large)
-{
-    char line[512];
-    if (version <= machine_era(r->machine)->cluster_version)
-        return STATUS_OK;
-    struct text why = text_of(line, sizeof line);
-    if (version_supported(r, version, &why)) {
-        if (!proposals_would_fit(r, requests, commands, count, large))
-            return STATUS_TOO_LARGE;
-        if (count == 1 && is_futile(r, requests[0], commands)) {
-            requests[0]->subject = ON_TRIAL;
-            return STATUS_OK;
-        }
-    }
-    return replica_raise_version(r, version);
-}
-
-/* UNSUPPORTED: a member is too old for these commands. */
-static enum status submit_at(struct replica *r, uint16_t version, struct request *const *requests,
-                             const struct command *commands, uint32_t count)
-{
-    enum status status = raise_for(r, version, requests, commands, count, false);
-    if (status == STATUS_OK)
-        status = proposals_add(r, requests, commands, count, false);
+    enum status status = proposals_add(r, requests, commands, count, false);
     /* Only a write of keys may be larger. Other services size their replies by the usual limit. */
     bool of_keys = count == 1 && SERVICE_OF(commands->kind) == SERVICE_OF(COMMAND_PUT);
-    if (status != STATUS_TOO_LARGE || !of_keys || !proposals_allow_large(r))
-        return status;
-    status = raise_for(r, (uint16_t)max_u64(version, CLUSTER_VERSION_LARGE_WRITES), requests,
-                       commands, 1, true);
-    return status == STATUS_OK ? proposals_add(r, requests, commands, 1, true) : status;
+    if (status == STATUS_TOO_LARGE && of_keys && proposals_allow_large(r))
+        return proposals_add(r, requests, commands, 1, true);
+    return status;
 }
 
 /* Refuses all commands if the setup forbids one, because applying them would not. */
@@ -152,9 +108,7 @@ static bool setup_refuses(struct replica *r, struct request *const *requests,
 void replica_submit_together(struct replica *r, struct request *const *requests,
                              const struct command *commands, uint32_t count)
 {
-    static const struct result old_members = {.refusal = REFUSAL_OLD_MEMBERS};
     enum status status = replica_serving(r);
-    uint16_t version = 0;
     ensure(count > 0 && count <= REPLICA_TOGETHER_MAX);
     if (status == STATUS_OK && setup_refuses(r, requests, commands, count))
         return;
@@ -163,46 +117,19 @@ void replica_submit_together(struct replica *r, struct request *const *requests,
     for (const struct command *command = commands; command < commands + count; command++) {
         if (status == STATUS_OK && !space_admits(r, command))
             status = STATUS_NO_SPACE;
-        version = (uint16_t)max_u64(version, command_cluster_version(command));
-        requests[command - commands]->subject = 0;
     }
     if (status == STATUS_OK)
-        status = submit_at(r, version, requests, commands, count);
+        status = add_to_batch(r, requests, commands, count);
     if (status == STATUS_OK)
         return;
-    bool old = status == STATUS_UNSUPPORTED;
-    r->counts.proposals_failed += old ? 0 : count;
+    r->counts.proposals_failed += count;
     for (uint32_t i = 0; i < count; i++)
-        request_finish(requests[i], old ? STATUS_OK : status, old ? &old_members : NULL);
+        request_finish(requests[i], status, NULL);
 }
 
 void replica_submit(struct replica *r, struct request *request, const struct command *command)
 {
     replica_submit_together(r, &request, command, 1);
-}
-
-/* If the first trial saw a stale state, the request is submitted again and raises the version. */
-static void conclude_trial(struct replica *r, struct request *request, struct bytes encoded)
-{
-    struct arena arena;
-    struct command command;
-    arena_init(&arena, r->mem);
-    if (command_decode(encoded, &arena, &command) != STATUS_OK) {
-        request_refuse(request, REFUSAL_UNKNOWN_COMMAND);
-        arena_release(&arena);
-        return;
-    }
-    struct trial trial = trial_run(r->machine, &command);
-    if (trial.futile) {
-        request_finish(request, STATUS_OK, trial.result);
-    } else {
-        list_remove(&request->link);
-        request->kind = REQUEST_NONE;
-        request->who = NULL; /* it is no longer valid, and the command has a copy */
-        replica_submit(r, request, &command);
-    }
-    trial_end(&trial);
-    arena_release(&arena);
 }
 
 void admission_on_result(void *owner, uint64_t sequence, uint32_t index,
@@ -219,8 +146,5 @@ void admission_on_result(void *owner, uint64_t sequence, uint32_t index,
     if (result->refusal == REFUSAL_NO_SPACE &&
         release_retry(r, request, proposals_command(r, sequence, index)))
         return;
-    if (result->refusal == REFUSAL_UNKNOWN_COMMAND && request->subject == ON_TRIAL)
-        conclude_trial(r, request, proposals_command(r, sequence, index));
-    else
-        request_finish(request, STATUS_OK, result);
+    request_finish(request, STATUS_OK, result);
 }

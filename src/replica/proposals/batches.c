@@ -3,6 +3,7 @@
  * route to the proposer changes, it is sent again with all later ones, and the state machine drops
  * duplicates. The member that admitted a command answers it when it applies the entry itself.
  * When the pipeline and the open batch are both full, clients' writes wait in queues (queues.h).
+ * All requests wait there until the cluster version has reached the floor (version.c).
  *
  * Invariant: batches are sent in sequence order, the only order in which the state machine applies
  * them. */
@@ -142,8 +143,6 @@ static inline size_t open_encode(struct replica *r, struct request *request,
                                     .arena = &r->proposals.scratch};
     command_encode_with(&r->proposals.open, &asked, &values);
     ensure(!r->proposals.open.failed);
-    ensure(values.saved == 0 ||
-           machine_era(r->machine)->cluster_version >= CLUSTER_VERSION_FAST_COMPRESSION);
     if (values.arena->used > 0)
         arena_reset(values.arena);
     return values.saved;
@@ -181,18 +180,7 @@ static inline struct write_summary summarize(struct replica *r, const struct com
     return summary;
 }
 
-bool proposals_would_fit(struct replica *r, struct request *const *requests,
-                         const struct command *commands, uint32_t count, bool large)
-{
-    struct write_summary summary = summarize(r, commands, count, large);
-    size_t before = r->proposals.open.size;
-    bool fits = open_encode_all(r, requests, commands, &summary);
-    r->proposals.open.size = before;
-    return fits;
-}
-
-/* Must the open batch be closed before this write? A large write starts a new batch, so that the
- * cluster version rises in an entry that an older member can still receive. */
+/* Must the open batch be closed before this write? A large write starts a new batch. */
 static bool open_is_full(const struct proposals *p, const struct write_summary *summary)
 {
     return p->open_count > 0 &&
@@ -267,9 +255,11 @@ static enum status queue_add(struct replica *r, struct request *const *requests,
     size_t before = p->open.size;
     if (!open_encode_all(r, requests, commands, summary))
         return STATUS_TOO_LARGE;
-    struct queued_write *write =
-        queues_add(&p->queues, requests[0]->sender, bytes_from(buffer_bytes(&p->open), before),
-                   summary, replica_now(r));
+    struct sender sender = requests[0]->sender;
+    if (sender.connection == 0) /* the member's own writes share one queue */
+        sender = (struct sender){.connection = UINT64_MAX, .account = UINT64_MAX};
+    struct queued_write *write = queues_add(
+        &p->queues, sender, bytes_from(buffer_bytes(&p->open), before), summary, replica_now(r));
     p->open.size = before;
     for (uint32_t i = 0; i < summary->count; i++)
         hold_request(r, &write->requests, requests[i], i);
@@ -283,6 +273,9 @@ static uint32_t open_fill(struct replica *r, uint32_t most)
 {
     struct proposals *p = &r->proposals;
     uint32_t moved = 0;
+    if (version_is_below_floor(r))
+        return 0;
+    p->held = false;
     p->overtaken = 0;
     for (; moved < most && !queues_idle(&p->queues); moved++) {
         struct queued_write *write = queues_next(&p->queues);
@@ -317,6 +310,9 @@ enum status proposals_add(struct replica *r, struct request *const *requests,
 {
     struct proposals *p = &r->proposals;
     struct write_summary summary = summarize(r, commands, count, large);
+    p->held |= version_is_below_floor(r);
+    if (p->held)
+        return queue_add(r, requests, commands, &summary);
     /* With a ninth batch closed, the open one is kept for the writes that bypass the queues. */
     uint32_t closed = p->batches_count - p->extra_count;
     bool waits = !queues_idle(&p->queues) || closed > BATCHES_INFLIGHT_MAX ||

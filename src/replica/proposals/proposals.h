@@ -13,9 +13,6 @@ void proposals_release(struct replica *r);
  * request for each command. With `large`, the one command may have REPLICA_WRITE_BYTES_MAX. */
 enum status proposals_add(struct replica *r, struct request *const *requests,
                           const struct command *commands, uint32_t count, bool large) MUST_CHECK;
-/* Would proposals_add take these commands? */
-bool proposals_would_fit(struct replica *r, struct request *const *requests,
-                         const struct command *commands, uint32_t count, bool large);
 /* Does the log take the entries of large writes? */
 bool proposals_allow_large(const struct replica *r);
 /* Publishes this member's name and client addresses. Also serves to advance an idle log. */
@@ -99,18 +96,23 @@ void reconfigure_propose(struct replica *r, struct era *next);
 extern const char version_too_old[];
 
 void version_init(struct replica *r);
-/* Do all voters support this version? If not, `why` names those that must be upgraded. */
-bool version_supported(const struct replica *r, uint16_t version, struct text *why);
-/* Once per heartbeat: notes the lowest version of any member. */
-void version_tick(struct replica *r);
-/* Is this member about to raise the cluster version for compression? */
-bool version_awaits_compression(struct replica *r);
-/* Proposes the cluster version that compression needs, if that is wanted and due. */
-bool version_raise_for_compression(struct replica *r);
+/* The members that are not known to support this member's newest version. */
+member_set version_lagging_members(const struct replica *r);
+/* While it is, requests for writes wait. */
+static inline bool version_is_below_floor(const struct replica *r)
+{
+    return machine_era(r->machine)->cluster_version < CLUSTER_VERSION_FLOOR;
+}
+/* Is it below the floor, and has never served, as far as this member has applied the log? */
+bool version_cluster_is_new(const struct replica *r);
+/* Proposes the raise to the floor or above, if that is due. */
+void version_tick(struct replica *r, uint64_t now, bool is_lessor);
 /* Logs it if the new configuration has a higher version than `before`. */
 void version_on_reconfigured(struct replica *r, uint16_t before);
 /* If the log has reached a version that this program lacks, fails the member and returns true. */
 bool version_exceeded(struct replica *r);
+/* False if the handshake of this peer comes from a release before the previous one. */
+bool version_admits(struct replica *r, int index, const struct message *handshake);
 /* A peer has sent a message of an unknown kind. */
 void version_on_unknown_message(struct replica *r, uint16_t from);
 

@@ -4,16 +4,6 @@
 
 #include "replica/recovery/recovery.h"
 
-static void ensure_voters_support(const struct replica *r, uint16_t cluster_version)
-{
-    const struct configuration *configuration = &r->era.configuration;
-    for (uint32_t i = 0; i < configuration->count; i++) {
-        uint16_t node = configuration->members[i].node;
-        if (node != r->self && (configuration_voters(configuration) >> i & 1) != 0)
-            ensure(metadata_of(r, node).cluster_version >= cluster_version);
-    }
-}
-
 /* The leader is the first to learn of the switch, so it stays the leader if it still votes. */
 struct command reconfigure_command(const struct replica *r, struct era *next,
                                    const struct command_member *joins)
@@ -24,8 +14,6 @@ struct command reconfigure_command(const struct replica *r, struct era *next,
     bool stays = leader >= 0 && (voters >> leader & 1) != 0;
     /* The log recognises an outdated draft by the number of its base configuration. */
     ensure(next->number == machine_era(r->machine)->number);
-    if (next->cluster_version > machine_era(r->machine)->cluster_version)
-        ensure_voters_support(r, next->cluster_version);
     next->number++;
     next->round = r->ballot.round;
     next->first = stays ? r->leader : members_preferred(r, &next->configuration, up);

@@ -114,8 +114,7 @@ bool handshake_retry(struct replica *r, uint64_t now)
     return true;
 }
 
-/* A revert breaks all connections, and a reverted peer should learn of it before anything else.
- * A peer that runs an earlier release sends its handshake only when it is asked. */
+/* A revert breaks all connections, and a reverted peer should learn of it before anything else. */
 void handshake_on_link_up(struct replica *r, int index)
 {
     handshake_request(r, (member_set)1 << index);

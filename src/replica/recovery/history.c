@@ -385,15 +385,11 @@ static void compare(struct replica *r, int index, uint64_t incarnation, const st
 void history_compare(struct replica *r, int index, const struct message *m, struct blob *payload)
 {
     struct peer_history *peer = &r->handshakes->histories[index];
-    struct summary s = {0}; /* an earlier release sends none, and so fits any history */
+    struct summary s = {0};
     struct codec c = {.in = reader_of(blob_bytes(payload))};
-    if (payload != NULL)
-        code_summary(&c, &s);
-    if (payload != NULL && c.in.failed)
+    code_summary(&c, &s);
+    if (c.in.failed)
         return;
-    if (payload == NULL && m->slot != 0 &&
-        (peer->conflict != 0 || peer->rollback == ROLLBACK_ABANDONED))
-        return; /* it was downgraded, and still has its log */
     if (m->incarnation > peer->incarnation ||
         (m->incarnation == peer->incarnation && peer->rollback != ROLLBACK_ABANDONED))
         peer->rollback = (enum rollback)s.rollback;

@@ -93,7 +93,7 @@ static void code_metadata(struct codec *c, struct replica *r, struct vote *vote)
     code_u64(c, &r->incarnation);
     code_byte(c, &status, VOTER_INTACT);
     code_u64(c, &vote->reach);
-    code_bool(c, &(bool){metadata_cluster_exists(r)}); /* for earlier releases */
+    code_bool(c, &(bool){metadata_cluster_exists(r)}); /* part of the format, but not read */
     code_peers(c, r, PEER_RECORDS);
     code_byte(c, &list->count, INCARNATIONS_MAX);
     for (uint32_t i = 0; i < list->count; i++) {

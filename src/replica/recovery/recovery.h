@@ -82,7 +82,7 @@ member_set voters_healthy(const struct replica *r, const struct configuration *c
 
 /* --- history.c: histories that have forked on an old disk ------------------------------------- */
 
-/* Takes the summary that came with a peer's handshake; NULL from an earlier release. */
+/* Takes the summary that came with a peer's handshake. */
 void history_compare(struct replica *r, int index, const struct message *message,
                      struct blob *payload);
 /* A member has started, so the histories of these peers must be compared again. */

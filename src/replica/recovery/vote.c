@@ -237,7 +237,7 @@ static void decide(struct vote_step *s, const struct evidence *e)
             weigh_recovery(s, &e->reports);
         break;
     case EVIDENCE_OUTVOTED:
-        become(s, VOTER_LOST, VOTE_STOP); /* an earlier release ignores `rollback` */
+        become(s, VOTER_LOST, VOTE_STOP);
         s->vote.rollback = ROLLBACK_ABANDONED;
         break;
     case EVIDENCE_SUCCESSOR:

@@ -107,7 +107,7 @@ struct vote_step {
 
 struct vote_step vote_next(struct vote vote, const struct evidence *evidence) MUST_CHECK;
 
-/* The status that peers see, and that earlier releases read from the log. */
+/* The status that peers see, and that the metadata record stores. */
 static inline enum voter_status vote_published(struct vote vote)
 {
     return vote.status == VOTER_WAITING ? VOTER_LOST : vote.status;

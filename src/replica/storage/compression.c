@@ -11,9 +11,8 @@
 #define LOGGED_KEY_MAX 160U
 
 struct compression_pace {
-    uint64_t next_ns;      /* no slice runs before */
-    const char *announced; /* the algorithm that was last logged */
-    bool damaged;          /* on_fatal has been called for a damaged value */
+    uint64_t next_ns; /* no slice runs before */
+    bool damaged;     /* on_fatal has been called for a damaged value */
 };
 
 void compression_init(struct replica *r)
@@ -65,21 +64,21 @@ static void on_old_damage(void *owner, struct bytes key, int64_t revision)
 
 void compression_attach(struct replica *r, struct store *store)
 {
-    if (r->config.compressor != NULL)
-        store_use_compressor(
-            store, &(struct store_compressor){r->config.compressor, r, on_damage, on_old_damage});
+    store_use_compressor(
+        store, &(struct store_compressor){r->config.compressor, r, on_damage, on_old_damage});
+    if (r->config.compression == COMPRESSION_ON)
+        store_recompress_puts(store);
 }
 
 bool compression_active(const struct replica *r)
 {
-    return r->config.compression != COMPRESSION_OFF &&
-           machine_era(r->machine)->cluster_version >= CLUSTER_VERSION_COMPRESSION;
+    return r->config.compression != COMPRESSION_OFF;
 }
 
 struct compressor *compression_for_log(const struct replica *r)
 {
-    bool allowed = machine_era(r->machine)->cluster_version >= CLUSTER_VERSION_FAST_COMPRESSION;
-    return allowed && compression_active(r) ? r->config.compressor : NULL;
+    bool fast = compression_active(r) && r->config.compression != COMPRESSION_ON;
+    return fast ? r->config.compressor : NULL;
 }
 
 uint64_t compression_backlog(const struct replica *r)
@@ -99,30 +98,12 @@ static bool is_overdue(const struct replica *r)
     return compression_backlog(r) > limit;
 }
 
-/* Logs the algorithm once after each start, and when it changes. */
-static void announce(struct replica *r)
-{
-    static const char *const names[] = {"zstd", "lz4"};
-    const char *name = names[compression_for_log(r) != NULL];
-    if (r->booting || r->compression->announced == name)
-        return;
-    r->compression->announced = name;
-    replica_log_with(
-        r, LOG_INFO,
-        "value compression is on; the cluster cannot be rolled back to a release without "
-        "this algorithm",
-        ",\"algorithm\":\"%s\"", name);
-}
-
 void compression_on_applied(struct replica *r, size_t size)
 {
     struct store *store = machine_store(r->machine);
     if (!compression_active(r))
         return;
-    announce(r);
-    store_enable_compression(store);
-    if (compression_for_log(r) != NULL)
-        store_prefer_fast_compression(store);
+    machine_compress_values(r->machine, compression_for_log(r) != NULL);
     /* One step usually suffices. Compression pauses during a compaction, and the further steps
      * work off the backlog from such a pause. */
     for (unsigned i = 0; i < 4 && is_overdue(r); i++)

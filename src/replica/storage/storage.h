@@ -109,7 +109,7 @@ uint64_t compaction_wake(const struct replica *r);
 void compression_init(struct replica *r);
 /* Call on every new, empty store. */
 void compression_attach(struct replica *r, struct store *store);
-/* Do the flag and the cluster version let this member compress? */
+/* Does this member compress values? */
 bool compression_active(const struct replica *r);
 /* For the values of this member's own commands; NULL if they enter the log uncompressed. */
 struct compressor *compression_for_log(const struct replica *r);

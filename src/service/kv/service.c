@@ -20,23 +20,13 @@ static enum refusal apply_operation(struct machine *machine, const struct comman
 
 /* If both the lease and the key are missing, etcd reports the lease for a plain put, but the key
  * for a put in a transaction. So a plain put checks its lease first. */
-static enum refusal foresee_put(struct machine *machine, const struct command *command)
+static enum refusal apply_put(struct machine *machine, const struct command *command)
 {
     struct lease_info lease;
     if (command->put.lease != 0 && !store_lease_get(machine->store, command->put.lease, &lease))
         return REFUSAL_LEASE_NOT_FOUND;
-    return store_put_check(machine->store, &command->put);
-}
-
-static enum refusal apply_put(struct machine *machine, const struct command *command)
-{
-    enum refusal refusal = foresee_put(machine, command);
+    enum refusal refusal = store_put_check(machine->store, &command->put);
     return refusal == REFUSAL_NONE ? apply_operation(machine, command) : refusal;
-}
-
-static enum refusal foresee_txn(struct machine *machine, const struct command *command)
-{
-    return operation_foresee(machine, &command->txn);
 }
 
 static void describe_put(struct text *fields, const struct command *command)
@@ -193,21 +183,13 @@ static void copy_change(struct store *store, const struct kv *kv, bool without_p
     }
 }
 
-static enum refusal foresee_copy(struct machine *machine, const struct command *command)
-{
-    int64_t after = COPY_COMMAND(command)->after;
-    bool misplaced = after != 0 && after != store_revision(machine->store);
-    return misplaced ? REFUSAL_COPY_MISPLACED : REFUSAL_NONE;
-}
-
 static enum refusal apply_copy(struct machine *machine, const struct command *command)
 {
     const struct command_copy *copy = COPY_COMMAND(command);
     struct store *store = machine->store;
     bool receiving = fence_receiving(machine);
-    enum refusal refusal = foresee_copy(machine, command);
-    if (refusal != REFUSAL_NONE)
-        return refusal;
+    if (copy->after != 0 && copy->after != store_revision(store))
+        return REFUSAL_COPY_MISPLACED;
     /* COPY attaches keys to leases without a permission check, which invalidates the cache of the
      * users who may write to each lease. */
     memset(machine->lease_writers, 0, sizeof machine->lease_writers);
@@ -239,11 +221,9 @@ static void describe_copy(struct text *fields, const struct command *command)
     .operation = itself, .authorize = authorize_operation, .returns_operation = true
 
 static const struct command_type types[] = {
-    [INDEX_OF(COMMAND_PUT)] = {OPERATION, .apply = apply_put, .foresee = foresee_put,
-                               .describe = describe_put},
+    [INDEX_OF(COMMAND_PUT)] = {OPERATION, .apply = apply_put, .describe = describe_put},
     [INDEX_OF(COMMAND_DELETE)] = {OPERATION, .apply = apply_operation, .describe = describe_delete},
-    [INDEX_OF(COMMAND_TXN)] = {OPERATION, .apply = apply_operation, .foresee = foresee_txn,
-                               .describe = describe_txn},
+    [INDEX_OF(COMMAND_TXN)] = {OPERATION, .apply = apply_operation, .describe = describe_txn},
     [INDEX_OF(COMMAND_RANGE)] = {OPERATION},
     [INDEX_OF(COMMAND_COMPACT)] = {.cluster_version = 1,
                                    .code = code_compact,
@@ -257,7 +237,6 @@ static const struct command_type types[] = {
                                 .cost = cost_copy,
                                 .visits = visits_copy,
                                 .apply = apply_copy,
-                                .foresee = foresee_copy,
                                 .describe = describe_copy},
 };
 

@@ -9,9 +9,8 @@
 
 /* A member's settings for all local parts. */
 struct local_config {
-    uint64_t wait_bytes;     /* about how much memory the waiting requests of one service may use */
-    uint64_t checkpoint_ns;  /* interval of lease checkpoints; 0: this member proposes none */
-    bool checkpoint_consent; /* they may raise the version of a cluster that already exists */
+    uint64_t wait_bytes;    /* about how much memory the waiting requests of one service may use */
+    uint64_t checkpoint_ns; /* interval of lease checkpoints; 0: this member proposes none */
 };
 
 /* `open` returns the part's state, which the other hooks receive. Any hook but `open` and `close`

@@ -77,17 +77,6 @@ static enum refusal admit_lock(struct machine *machine, const struct command_loc
     return all - again >= LOCK_QUEUE_MAX ? REFUSAL_QUEUE_TOO_LONG : REFUSAL_NONE;
 }
 
-/* The foresee hooks run before a command raises the cluster version (machine/trial.c). They return
- * the refusal that applying it would cause, and change nothing. */
-static enum refusal foresee_lock(struct machine *machine, const struct command *command)
-{
-    const struct command_lock *lock = LOCK_COMMAND(command);
-    const struct put put = {.key = lock_key(&machine->scratch, lock), .lease = lock->lease};
-    bool again = store_get(machine->store, put.key, NULL, &(struct kv){0});
-    return admit_lock(machine, lock, &put, again,
-                      count_of(machine->store, lock_keys(&machine->scratch, lock->name)));
-}
-
 static enum refusal apply_lock(struct machine *machine, const struct command *command)
 {
     struct lock_result *result = LOCK_RESULT(&machine->result);
@@ -257,20 +246,6 @@ static enum refusal apply_arrive(struct machine *machine, const struct command *
     return refusal;
 }
 
-/* Runs only while the cluster version is too low for ARRIVE. No party can have arrived yet, so the
- * number of parties needs no check. */
-static enum refusal foresee_arrive(struct machine *machine, const struct command *command)
-{
-    const struct command_arrive *arrive = ARRIVE_COMMAND(command);
-    uint64_t phase = barrier_phase(machine->store, arrive->name, INT64_MAX, 0, &machine->scratch);
-    const struct put put = {.key = arrive->name, .lease = arrive->lease};
-    if (phase == 0)
-        return REFUSAL_NO_BARRIER;
-    if (arrive->phase != phase)
-        return arrive->phase > phase ? REFUSAL_BARRIER_AHEAD : REFUSAL_NONE;
-    return store_put_check(machine->store, &put);
-}
-
 static void describe_arrive(struct text *fields, const struct command *command)
 {
     const struct command_arrive *arrive = ARRIVE_COMMAND(command);
@@ -304,7 +279,6 @@ static const struct command_type types[] = {
                                 .footprint = footprint,
                                 .cost = cost_lock,
                                 .apply = apply_lock,
-                                .foresee = foresee_lock,
                                 .describe = describe_lock},
     [INDEX_OF(COMMAND_ARRIVE)] = {.cluster_version = LOCK_CLUSTER_VERSION,
                                   .data = true,
@@ -314,7 +288,6 @@ static const struct command_type types[] = {
                                   .footprint = footprint,
                                   .cost = cost_arrive,
                                   .apply = apply_arrive,
-                                  .foresee = foresee_arrive,
                                   .describe = describe_arrive},
     [INDEX_OF(COMMAND_WITHDRAW)] = {.cluster_version = LOCK_CLUSTER_VERSION,
                                     .data = true,

@@ -22,7 +22,6 @@ enum refusal shard_fence(const struct machine *machine, const struct touch *touc
 
 /* target.c and source.c: the commands. */
 enum refusal shard_apply_receive(struct machine *machine, const struct command *command);
-enum refusal shard_foresee_receive(struct machine *machine, const struct command *command);
 enum refusal shard_apply_leases(struct machine *machine, const struct command *command);
 enum refusal shard_apply_activate(struct machine *machine, const struct command *command);
 enum refusal shard_apply_prepare(struct machine *machine, const struct command *command);

@@ -70,17 +70,14 @@ static void describe(struct text *fields, const struct command *command)
 
 /* The source's commands have no cost, because a split is a way out of a full quota. */
 static const struct command_type types[] = {
-    [INDEX_OF(COMMAND_SHARD_RECEIVE)] = {SHARD, .apply = shard_apply_receive,
-                                         .foresee = shard_foresee_receive},
+    [INDEX_OF(COMMAND_SHARD_RECEIVE)] = {SHARD, .apply = shard_apply_receive},
     [INDEX_OF(COMMAND_SHARD_LEASES)] = {SHARD, .cost = cost_leases, .apply = shard_apply_leases},
     [INDEX_OF(COMMAND_SHARD_ACTIVATE)] = {SHARD, .authorize = authorize_anybody,
                                           .apply = shard_apply_activate},
     [INDEX_OF(COMMAND_SHARD_PREPARE)] = {SHARD, .visits = visits_leased,
-                                         .apply = shard_apply_prepare,
-                                         .foresee = shard_apply_prepare},
+                                         .apply = shard_apply_prepare},
     [INDEX_OF(COMMAND_SHARD_FREEZE)] = {SHARD, .timed = true, .visits = visits_leased,
-                                        .apply = shard_apply_freeze,
-                                        .foresee = shard_apply_prepare},
+                                        .apply = shard_apply_freeze},
     [INDEX_OF(COMMAND_SHARD_THAW)] = {SHARD, .apply = shard_apply_thaw},
     [INDEX_OF(COMMAND_SHARD_COMMIT)] = {SHARD, .apply = shard_apply_commit},
     [INDEX_OF(COMMAND_SHARD_REDIRECT)] = {SHARD, .apply = shard_apply_redirect},

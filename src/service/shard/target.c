@@ -8,12 +8,6 @@ static bool machine_unused(const struct machine *machine)
            !fence_active(machine);
 }
 
-enum refusal shard_foresee_receive(struct machine *machine, const struct command *command)
-{
-    (void)command;
-    return machine_unused(machine) ? REFUSAL_NONE : REFUSAL_SHARD_USED;
-}
-
 /* Repeating it begins a new attempt, which voids the previous one. */
 enum refusal shard_apply_receive(struct machine *machine, const struct command *command)
 {

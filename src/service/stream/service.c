@@ -229,12 +229,6 @@ static enum refusal apply(struct machine *machine, const struct command *command
     return refusal;
 }
 
-static enum refusal foresee_expire(struct machine *machine, const struct command *command)
-{
-    return streams_expire_refusal(machine_keyspace(machine, KEYSPACE_STREAMS),
-                                  STREAM_COMMAND(command), machine_clock(machine)->now);
-}
-
 static uint16_t rows_version(const struct machine *machine)
 {
     bool expires = expiry_due(machine_keyspace(machine, KEYSPACE_STREAMS)) != STREAM_NEVER;
@@ -278,7 +272,7 @@ static const struct command_type types[] = {
     [INDEX_OF(COMMAND_STREAM_CHANGE)] = {COMMON, .cost = cost_change},
     [INDEX_OF(COMMAND_STREAM_BROADCAST)] = {COMMON},
     [INDEX_OF(COMMAND_STREAM_EXPIRE)] = {HOOKS, .cluster_version = CLUSTER_VERSION_STREAM_EXPIRY,
-                                         .timed = true, .foresee = foresee_expire},
+                                         .timed = true},
 };
 
 const struct service stream_service = {

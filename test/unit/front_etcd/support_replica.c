@@ -646,6 +646,12 @@ enum status replica_feed_base(struct feed *feed, uint64_t min_slot)
     return STATUS_STOPPED;
 }
 
+uint64_t replica_lineage(const struct replica *replica)
+{
+    (void)replica;
+    return 1;
+}
+
 uint64_t replica_generation(const struct replica *replica)
 {
     (void)replica;

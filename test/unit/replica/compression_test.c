@@ -82,7 +82,7 @@ static void replay_compresses_as_it_goes(void **state)
 static size_t compress_wrongly(struct compressor *self, struct bytes value, struct bytes base,
                                uint8_t *out, size_t capacity)
 {
-    size_t size = sim_compressor(0)->compress_fast(self, value, base, out, capacity);
+    size_t size = sim_compressor()->compress_fast(self, value, base, out, capacity);
     out[1] ^= 1;
     return size;
 }
@@ -99,7 +99,7 @@ static void a_put_that_its_proposer_damaged_fails_and_stops_no_member(void **sta
     (void)state;
     uint8_t value[VALUE_SIZE];
     struct request request;
-    struct compressor faulty = *sim_compressor(0);
+    struct compressor faulty = *sim_compressor();
     struct cluster *c = cluster_new_compressing(1, 3, 0, 0);
     cluster_run(c, 5000 * MS);
     struct replica *r = cluster_replica(c, 0);
@@ -111,7 +111,7 @@ static void a_put_that_its_proposer_damaged_fails_and_stops_no_member(void **sta
     replica_submit(r, &request,
                    &(struct command){COMMAND_PUT, .put = {.key = bytes_text("k"),
                                                           .value = bytes_of(value, sizeof value)}});
-    r->config.compressor = sim_compressor(0);
+    r->config.compressor = sim_compressor();
     cluster_run(c, 1000 * MS);
     assert_int_equal(request.kind, REQUEST_NONE);
     for (uint32_t i = 0; i < 3; i++)

@@ -237,7 +237,6 @@ static void heartbeats_keep_a_member_passing_without_changing_an_index(void **st
     (void)state;
     consul_announce(cluster_replica(c, follower), T("f"), T("10.0.0.1"), 8500);
     cluster_run(c, 5 * SECOND);
-    assert_int_equal(machine_era(machine_of(leader))->cluster_version, CONSUL_CLUSTER_VERSION);
     cluster_run(c, 30 * SECOND);
     assert_int_equal(consul_indexes(machine_of(leader))->latest, 2);
     cluster_crash(c, follower, false);
@@ -266,22 +265,6 @@ static void a_session_does_not_age_without_a_leader(void **state)
     assert_int_equal(consul_totals(machine_of(leader)).sessions, 1);
     cluster_run(c, 3 * SECOND);
     assert_int_equal(consul_totals(machine_of(leader)).sessions, 0);
-}
-
-static void commands_are_refused_until_all_members_know_the_version(void **state)
-{
-    (void)state;
-    uint32_t old = follower;
-    cluster_install(c, old, CONSUL_CLUSTER_VERSION - 1);
-    find_leader();
-    cluster_run(c, 2 * SECOND);
-    assert_false(write_key(CONSUL_SET, "k"));
-    assert_true(machine_era(machine_of(leader))->cluster_version < CONSUL_CLUSTER_VERSION);
-    cluster_install(c, old, 0);
-    find_leader();
-    cluster_run(c, 2 * SECOND);
-    assert_true(write_key(CONSUL_SET, "k"));
-    assert_int_equal(consul_totals(machine_of(old)).keys, 1);
 }
 
 static void a_forced_recovery_leaps(void **state)
@@ -362,7 +345,6 @@ int main(void)
         TEST(a_snapshot_wakes_all),
         TEST(heartbeats_keep_a_member_passing_without_changing_an_index),
         TEST(a_session_does_not_age_without_a_leader),
-        TEST(commands_are_refused_until_all_members_know_the_version),
         TEST(a_forced_recovery_leaps),
         TEST(a_release_passes_the_alarm_and_leaves_it_as_the_operator_set_it),
     };

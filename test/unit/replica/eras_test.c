@@ -69,7 +69,7 @@ static void the_log_goes_on_with_every_engine_and_back(void **state)
     change(c, 2, "multipaxos");
     write_through(c, 0, 10);
     for (uint32_t i = 0; i < MEMBERS; i++)
-        expect_era(c, i, era + 1, "multipaxos");
+        expect_era(c, i, era + 2, "multipaxos");
     finish(c);
 }
 
@@ -108,7 +108,7 @@ static void members_come_back_in_the_era_in_which_they_lost_their_power(void **s
     assert_true(cluster_run_until_leader(c, 20 * SEC) >= 0);
     write_through(c, 0, 10);
     for (uint32_t i = 0; i < MEMBERS; i++)
-        expect_era(c, i, 2, "raft");
+        expect_era(c, i, 3, "raft");
     finish(c);
 }
 
@@ -124,7 +124,7 @@ static void sleep_through_eras(uint64_t snapshot_slots)
     change(c, 0, "raft");
     cluster_restart(c, 2);
     cluster_run(c, 3 * SEC);
-    expect_era(c, 2, 4, "raft");
+    expect_era(c, 2, 5, "raft");
     write_through(c, 2, 10);
     finish(c);
 }
@@ -146,7 +146,7 @@ static void of_two_changes_of_one_era_the_first_counts(void **state)
     (void)state;
     struct cluster *c = begin(4, 0);
     change(c, 0, "raft");
-    cluster_change(c, 1, "multipaxos", 1);
+    cluster_change(c, 1, "multipaxos", 2);
     cluster_run(c, SEC);
     assert_int_equal(cluster_changed(c), STATUS_MISMATCH);
     cluster_change(c, 0, "raft", 0); /* both of them now, of members that are in the same era */
@@ -154,9 +154,9 @@ static void of_two_changes_of_one_era_the_first_counts(void **state)
     cluster_run(c, SEC);
     struct replica_status status;
     replica_status(cluster_replica(c, 2), &status);
-    assert_int_equal(cluster_era(c, 2)->number, 3);
+    assert_int_equal(cluster_era(c, 2)->number, 4);
     assert_int_equal(cluster_era(c, 2)->engine, engine_by_name(status.engine)->id);
-    cluster_change(c, 1, "multipaxos", 3);
+    cluster_change(c, 1, "multipaxos", 4);
     cluster_run(c, SEC);
     assert_int_equal(cluster_changed(c), STATUS_OK);
     cluster_change(c, 1, "paxos-by-mail", 0);
@@ -178,7 +178,7 @@ static void who_lost_its_way_into_an_era_has_no_vote_there(void **state)
     write_through(c, 1, 600);
     cluster_restart(c, 2);
     cluster_run(c, SEC);
-    expect_era(c, 2, 2, "raft");
+    expect_era(c, 2, 3, "raft");
     cluster_crash(c, 2, false);
     assert_true(cluster_damage_snapshot(c, 2));
     cluster_cut(c, 0, 2, true);
@@ -207,12 +207,12 @@ static void who_is_an_era_behind_finds_one_that_answers(void **state)
         change(c, 0, "raft");
         cluster_run(c, 2 * SEC);
         cluster_cut(c, 1 - deaf, 2, false);
-        for (int i = 0; i < 20000 && cluster_era(c, 2)->number == 1; i++) {
+        for (int i = 0; i < 20000 && cluster_era(c, 2)->number == 2; i++) {
             fetch_from(cluster_replica(c, 2), (uint16_t)(1 + deaf), cluster_slot(c, 2) + 1);
             fetch_from(cluster_replica(c, 2), (uint16_t)(2 - deaf), cluster_slot(c, 2) + 1);
             cluster_run(c, SEC / 1000);
         }
-        expect_era(c, 2, 2, "raft");
+        expect_era(c, 2, 3, "raft");
         cluster_heal(c);
         finish(c);
     }
@@ -250,10 +250,10 @@ static void a_change_of_engine_by_one_who_lags_keeps_the_members(void **state)
     settle(c);
     cluster_admit(c, 3);
     cluster_run(c, SEC);
-    assert_int_equal(cluster_era(c, 0)->number, 2);
+    assert_int_equal(cluster_era(c, 0)->number, 3);
     assert_int_equal(cluster_era(c, 0)->configuration.count, 4);
-    assert_int_equal(cluster_era(c, lags)->number, 1);
-    cluster_change(c, lags, "raft", 2);
+    assert_int_equal(cluster_era(c, lags)->number, 2);
+    cluster_change(c, lags, "raft", 3);
     cluster_heal(c);
     for (int i = 0; i < 1000 && cluster_changed(c) == STATUS_BUSY; i++)
         cluster_run(c, 10 * MS);
@@ -279,7 +279,7 @@ static void who_joins_keeps_its_name(void **state)
             assert_string_equal(identity_member(cluster_replica(c, 1)->config.identity, 2)->name,
                                 "m2");
     }
-    assert_int_equal(cluster_era(c, 1)->number, 2);
+    assert_int_equal(cluster_era(c, 1)->number, 3);
     finish(c);
 }
 
@@ -311,11 +311,11 @@ static bool lose_a_voter_over_an_era(uint64_t seed)
     cluster_run(c, 3 * SEC);
     write_through(c, 1, 10);
     cluster_change_member(c, 1, MEMBER_PROMOTE, 2);
-    for (int i = 0; i < 100000 && cluster_era(c, 1)->number < 3; i++)
+    for (int i = 0; i < 100000 && cluster_era(c, 1)->number < 4; i++)
         cluster_run(c, MS / 100);
     cut_off(c, 0, 3);
-    assert_int_equal(cluster_era(c, 1)->number, 3);
-    if (cluster_era(c, 0)->number != 2) { /* it has heard of that already */
+    assert_int_equal(cluster_era(c, 1)->number, 4);
+    if (cluster_era(c, 0)->number != 3) { /* it has heard of that already */
         cluster_free(c);
         return false;
     }
@@ -368,7 +368,7 @@ static void what_a_snapshot_jumped_over_is_not_taken_for_chosen(void **state)
     cluster_heal(c);
     cluster_restart(c, 2);
     cluster_run(c, SEC);
-    expect_era(c, 2, 2, "raft");
+    expect_era(c, 2, 3, "raft");
     cluster_crash(c, 2, false);
     assert_true(cluster_damage_snapshot(c, 2));
     cut_off(c, 2, 3);
@@ -424,11 +424,11 @@ static void who_is_removed_stays_until_the_others_go_on(void **state)
     }
     assert_int_equal(cluster_run_until_leader(c, SEC), 0);
     cluster_change_member(c, 0, MEMBER_REMOVE, 0);
-    for (int i = 0; i < 100000 && cluster_era(c, 0)->number < 2; i++)
+    for (int i = 0; i < 100000 && cluster_era(c, 0)->number < 3; i++)
         cluster_run(c, MS / 100);
     cut_off(c, 0, 2);
-    assert_int_equal(cluster_era(c, 0)->number, 2);
-    assert_int_equal(cluster_era(c, 1)->number, 1);
+    assert_int_equal(cluster_era(c, 0)->number, 3);
+    assert_int_equal(cluster_era(c, 1)->number, 2);
     cluster_run(c, 5 * SEC);
     assert_false(cluster_left(c, 0));
     cluster_heal(c);
@@ -529,11 +529,11 @@ static void who_is_removed_and_refused_by_all_ends(void **state)
     write_through(c, 0, 10);
     cluster_run(c, SEC);
     cluster_change_member(c, 0, MEMBER_REMOVE, 3);
-    for (int i = 0; i < 100000 && cluster_era(c, 3)->number == 1; i++)
+    for (int i = 0; i < 100000 && cluster_era(c, 3)->number == 2; i++)
         cluster_run(c, MS / 100);
     cut_off(c, 3, 4);
     settle(c);
-    assert_int_equal(cluster_era(c, 3)->number, 2);
+    assert_int_equal(cluster_era(c, 3)->number, 3);
     assert_false(cluster_left(c, 3));
     change(c, 0, "raft");
     write_through(c, 0, 10);
@@ -558,7 +558,7 @@ static void who_is_refused_by_those_that_lag_stays(void **state)
     }
     cluster_admit(c, 3);
     cluster_run(c, 20 * SEC);
-    expect_era(c, 3, 2, "multipaxos");
+    expect_era(c, 3, 3, "multipaxos");
     for (uint32_t i = 0; i < 200; i++) {
         if (i % 3 != leader)
             removal_on_refused(cluster_replica(c, 3), (uint16_t)(1 + i % 3));
@@ -631,7 +631,7 @@ static void who_was_started_stays_quiet_in_the_next_era(void **state)
     cluster_run(c, 100 * MS);
     change(c, 0, "raft");
     cluster_run(c, SEC);
-    expect_era(c, whom, 2, "raft");
+    expect_era(c, whom, 3, "raft");
     const struct local *engine = cluster_replica(c, whom)->engine;
     assert_int_equal(engine->config.alive_ns, started);
     finish(c);

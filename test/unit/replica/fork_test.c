@@ -211,17 +211,6 @@ static member_set check_outcome(void)
     return stopped;
 }
 
-/* An earlier release knows no abandoned histories, and sends no summary. */
-static void check_downgrade(uint32_t stopped, uint32_t sound)
-{
-    struct replica *r = replica(sound);
-    struct message m = {MESSAGE_HANDSHAKE, .incarnation = replica(stopped)->incarnation + 1,
-                        .slot = cluster_slot(run.c, stopped)};
-    check(voter_is_lost(replica(stopped)));
-    history_compare(r, (int)stopped, &m, NULL);
-    check((history_abandoned(r) & r->withheld) >> stopped & 1);
-}
-
 /* A supervisor restarts the stopped members in a loop, and then the operator replaces their data.
  */
 static void check_remedy(member_set stopped)
@@ -240,7 +229,6 @@ static void check_remedy(member_set stopped)
     each_member (i, stopped) {
         check(!holds(i, &run.writes[run.count - 1]));
         cluster_run(run.c, SECOND);
-        check_downgrade(i, sound);
         cluster_wipe(run.c, i);
     }
     for (struct write *w = run.writes; w < run.writes + run.count; w++)

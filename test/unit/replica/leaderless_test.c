@@ -32,7 +32,8 @@ static void turns_init(void *engine, const struct engine_config *config)
     struct turns *t = engine;
     memset(t, 0, sizeof *t);
     local_init(&t->my, config);
-    t->next = t->my.index + 1;
+    t->delivered = config->begin_slot;
+    t->next = t->delivered + t->my.index + 1;
     t->beat_at = TIME_NEVER;
 }
 

@@ -5,6 +5,7 @@
 #include "journal/support_disk.c" /* NOLINT(bugprone-suspicious-include) */
 
 #include "service/local/part.h"
+#include "sim/compressor.h"
 #include "test.h" /* last: it defines `fail` as a macro */
 
 #include <stdio.h>
@@ -176,6 +177,7 @@ static bool start(uint32_t member)
                                     .election_ns = 100 * MILLISECOND,
                                     .segment_bytes = SEGMENT_BYTES,
                                     .record_bytes = 8192,
+                                    .compressor = sim_compressor(),
                                     .owner = host,
                                     .on_fatal = on_fatal,
                                     .on_ready = on_ready};

@@ -1,12 +1,13 @@
-/* Members of two versions: nobody says what one of them would not understand. */
+/* The cluster version: the raise to the floor, a new cluster's version, and finishing an upgrade.
+ */
 #include "replica/internal.h"
 #include "replica/support_cluster.h"
 #include "test.h"
 
 #define MS UINT64_C(1000000)
 #define SEC SECOND
-#define OLD CLUSTER_VERSION_LATEST
-#define NEW (CLUSTER_VERSION_LATEST + 1)
+#define OLD CLUSTER_VERSION_FLOOR
+#define NEW CLUSTER_VERSION_LATEST
 
 static void write_through(struct cluster *c, uint32_t member, uint32_t count)
 {
@@ -19,12 +20,13 @@ static void write_through(struct cluster *c, uint32_t member, uint32_t count)
     assert_int_equal(cluster_acknowledged(c), before + count);
 }
 
+/* INVALID: it was refused. BUSY: it is still under way. */
 static enum status raise(struct cluster *c, uint32_t member)
 {
-    if (replica_raise_version(cluster_replica(c, member), NEW) == STATUS_UNSUPPORTED)
-        return STATUS_MISMATCH;
+    cluster_change_to(
+        c, member, &(struct replica_change){.engine = "", .quorums = "", .finishes_upgrade = true});
     cluster_run(c, 3 * SEC);
-    return cluster_era(c, member)->cluster_version == NEW ? STATUS_OK : STATUS_BUSY;
+    return cluster_changed(c);
 }
 
 static void upgrade(struct cluster *c, uint32_t member)
@@ -38,6 +40,8 @@ static void upgrade(struct cluster *c, uint32_t member)
 static struct cluster *begin(uint64_t seed, uint64_t snapshot_slots)
 {
     struct cluster *c = cluster_new_with(seed, 3, snapshot_slots, 0);
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_install(c, i, OLD);
     assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
     write_through(c, 0, 10);
     return c;
@@ -56,19 +60,19 @@ static void nothing_new_is_said_before_every_voter_knows_it(void **state)
 {
     (void)state;
     struct cluster *c = begin(1, 0);
-    assert_int_equal(raise(c, 0), STATUS_MISMATCH);
     upgrade(c, 0);
     upgrade(c, 1);
-    assert_int_equal(raise(c, 0), STATUS_MISMATCH);
+    assert_int_equal(raise(c, 0), STATUS_INVALID);
     cluster_install(c, 1, OLD); /* until then everybody may go back */
     cluster_run(c, 2 * SEC);
     upgrade(c, 2);
-    assert_int_equal(raise(c, 0), STATUS_MISMATCH);
+    assert_int_equal(raise(c, 0), STATUS_INVALID);
     upgrade(c, 1);
     cluster_crash(c, 2, false); /* it has said what it knows, and holds nobody up */
     cluster_crash(c, 0, false); /* and is not forgotten */
     cluster_restart(c, 0);
     assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
+    assert_int_equal(cluster_era(c, 1)->cluster_version, OLD);
     assert_int_equal(raise(c, 0), STATUS_OK);
     assert_int_equal(cluster_era(c, 1)->cluster_version, NEW);
     cluster_restart(c, 2);
@@ -82,6 +86,8 @@ static void nothing_new_is_said_by_who_does_not_know_the_voters(void **state)
 {
     (void)state;
     struct cluster *c = cluster_new_founded(5, 6, 5, 0);
+    for (uint32_t i = 0; i < 5; i++)
+        cluster_install(c, i, OLD);
     assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
     for (uint32_t i = 0; i < 5; i++)
         upgrade(c, i);
@@ -93,30 +99,98 @@ static void nothing_new_is_said_by_who_does_not_know_the_voters(void **state)
     cluster_change_member(c, 1, MEMBER_ADD, 5);
     cluster_run(c, SEC);
     cluster_admit(c, 5);
+    cluster_install(c, 5, OLD);
     cluster_run(c, 2 * SEC);
     assert_true(cluster_votes(c, 5));
     cluster_heal(c);
     write_through(c, 0, 1);
-    assert_int_equal(cluster_era(c, 0)->cluster_version, 1);
+    assert_int_equal(cluster_era(c, 0)->cluster_version, OLD);
     assert_true(cluster_votes(c, 5));
     finish(c);
 }
 
-static void who_has_lost_its_disk_does_not_call_the_others_old(void **state)
+static void on_written(struct request *request, enum status status, const struct result *result)
+{
+    assert_int_equal(status, STATUS_OK);
+    assert_int_equal(result->refusal, REFUSAL_NONE);
+    request->index = UINT32_MAX;
+}
+
+/* TICK needs version 3, so it would be skipped if it entered the log before the raise. */
+static void a_new_cluster_has_the_newest_version_before_its_first_write(void **state)
+{
+    (void)state;
+    for (const struct engine_ops *const *engine = engines_all; *engine != NULL; engine++) {
+        struct request requests[3];
+        cluster_use_engine(*engine);
+        struct cluster *c = cluster_new(7, 3);
+        for (uint32_t i = 0; i < 3; i++) {
+            request_init(&requests[i], on_written);
+            cluster_submit(c, i, &requests[i], &(struct command){.kind = COMMAND_TICK});
+        }
+        cluster_run(c, 6 * SEC);
+        for (uint32_t i = 0; i < 3; i++) {
+            assert_int_equal(requests[i].index, UINT32_MAX);
+            assert_int_equal(cluster_era(c, i)->cluster_version, NEW);
+            assert_int_equal(cluster_era(c, i)->number, 2);
+        }
+        finish(c);
+    }
+    cluster_use_engine(&engine_multipaxos);
+}
+
+static void a_new_cluster_does_not_wait_for_an_absent_voter(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(8, 3);
+    cluster_crash(c, 2, false);
+    for (uint32_t i = 0; i < 2; i++)
+        cluster_begin_without(c, i, 1U << 2);
+    cluster_run(c, 6 * SEC);
+    write_through(c, 0, 1);
+    assert_int_equal(cluster_era(c, 0)->cluster_version, NEW);
+    cluster_free(c);
+}
+
+static void a_new_cluster_with_an_older_member_stays_at_the_floor(void **state)
+{
+    (void)state;
+    for (uint32_t older = 0; older < 3; older++) {
+        struct cluster *c = cluster_new(9, 3);
+        cluster_install(c, older, OLD);
+        cluster_run(c, 6 * SEC);
+        write_through(c, older, 1);
+        assert_int_equal(cluster_era(c, older)->cluster_version, OLD);
+        finish(c);
+    }
+}
+
+/* Its own state is that of a new cluster, until it has caught up. */
+static void a_member_with_an_empty_disk_finishes_no_upgrade(void **state)
 {
     (void)state;
     struct cluster *c = begin(3, 0);
-    cluster_crash(c, 2, false);
+    for (uint32_t i = 0; i < 3; i++)
+        upgrade(c, i);
     cluster_wipe(c, 2);
-    for (uint32_t i = 0; i < 2; i++)
-        cluster_cut(c, i, 2, true);
-    cluster_restart(c, 2);
-    cluster_run(c, SEC);
-    assert_int_equal(replica_raise_version(cluster_replica(c, 2), OLD), STATUS_BUSY);
-    cluster_heal(c);
-    cluster_run(c, 3 * SEC);
-    assert_int_equal(replica_raise_version(cluster_replica(c, 2), OLD), STATUS_OK);
+    cluster_run(c, 5 * SEC);
+    write_through(c, 2, 1);
+    assert_int_equal(cluster_era(c, 2)->cluster_version, OLD);
     finish(c);
+}
+
+static void a_recovered_cluster_has_the_newest_version(void **state)
+{
+    (void)state;
+    struct cluster *c = begin(4, 0);
+    upgrade(c, 0);
+    cluster_run(c, SEC);
+    cluster_crash(c, 1, false);
+    cluster_crash(c, 2, false);
+    cluster_go_alone(c, 0);
+    cluster_run(c, 3 * SEC);
+    assert_int_equal(cluster_era(c, 0)->cluster_version, NEW);
+    cluster_free(c);
 }
 
 /* Whoever goes back after that ends, and says why; with its own program it goes on. */
@@ -173,7 +247,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_new_is_said_before_every_voter_knows_it),
         cmocka_unit_test(nothing_new_is_said_by_who_does_not_know_the_voters),
-        cmocka_unit_test(who_has_lost_its_disk_does_not_call_the_others_old),
+        cmocka_unit_test(a_new_cluster_has_the_newest_version_before_its_first_write),
+        cmocka_unit_test(a_new_cluster_does_not_wait_for_an_absent_voter),
+        cmocka_unit_test(a_new_cluster_with_an_older_member_stays_at_the_floor),
+        cmocka_unit_test(a_member_with_an_empty_disk_finishes_no_upgrade),
+        cmocka_unit_test(a_recovered_cluster_has_the_newest_version),
         cmocka_unit_test(who_knows_too_little_ends_where_the_log_says_so),
         cmocka_unit_test(who_knows_too_little_takes_no_snapshot),
         cmocka_unit_test(an_older_release_does_not_start_from_a_newer_snapshot),

@@ -205,22 +205,14 @@ static void direct_acknowledgements_are_refused_while_somebody_reads_locally(voi
     finish(c);
 }
 
-static void direct_acknowledgements_come_an_era_after_their_level(void **state)
+static void direct_acknowledgements_save_a_hop_and_rule_out_raft(void **state)
 {
     (void)state;
     cluster_use_engine(&engine_multipaxos);
     struct cluster *c = cluster_new_far(regions, 3, 3, 0, 0);
-    cluster_install(c, TOKYO, CLUSTER_VERSION_DIRECT_ACKS - 1);
-    cluster_run(c, 3 * SECOND);
     cluster_change_to(c, VIRGINIA, &direct);
-    assert_int_equal(cluster_changed(c), STATUS_INVALID);
-    cluster_install(c, TOKYO, 0);
     cluster_run(c, 3 * SECOND);
-    for (uint32_t i = 0; i < 2; i++) {
-        cluster_change_to(c, VIRGINIA, &direct);
-        cluster_run(c, 3 * SECOND);
-        assert_int_equal(cluster_era(c, TOKYO)->direct_acks, i == 1);
-    }
+    assert_true(cluster_era(c, TOKYO)->direct_acks);
     assert_in_range(timed(c, cluster_put, TORONTO), 21, 23);
     cluster_change(c, VIRGINIA, "raft", 0);
     assert_int_equal(cluster_changed(c), STATUS_INVALID);
@@ -231,7 +223,7 @@ int main(void)
 {
     const struct CMUnitTest acks[] = {
         cmocka_unit_test(direct_acknowledgements_are_refused_while_somebody_reads_locally),
-        cmocka_unit_test(direct_acknowledgements_come_an_era_after_their_level),
+        cmocka_unit_test(direct_acknowledgements_save_a_hop_and_rule_out_raft),
     };
     int failed = cmocka_run_group_tests(acks, NULL, NULL);
     for (size_t i = 0; engines_all[i] != NULL; i++) {

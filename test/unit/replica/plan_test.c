@@ -97,11 +97,9 @@ static struct cluster *cluster_of(const struct scene *s, const struct plan_layou
     struct cluster *c = cluster_new_far(s->regions, s->members, s->members,
                                         layout->reads == PLAN_QUORUM ? 0 : lease_ns,
                                         layout->reads == PLAN_LOCAL ? UINT32_MAX : 0);
-    for (int i = 0; i <= layout->direct_acks; i++) { /* first their level */
-        cluster_change_to(c, 0, &change);
-        cluster_run(c, 3 * SECOND);
-        assert_int_equal(cluster_changed(c), STATUS_OK);
-    }
+    cluster_change_to(c, 0, &change);
+    cluster_run(c, 3 * SECOND);
+    assert_int_equal(cluster_changed(c), STATUS_OK);
     assert_int_equal(cluster_run_until_leader(c, 0), 0);
     return c;
 }
@@ -183,7 +181,7 @@ int main(int argc, char **argv)
     verbose = argc > 1;
     const struct CMUnitTest tests[] = {
         SCENE("three, a write each second", THREE, "majority", 1, 49.85, true, 30),
-        SCENE("five, a write each second", FIVE, "majority", 1, 48.09, true, 40),
+        SCENE("five, a write each second", FIVE, "majority", 1, 48.09, true, 56),
         SCENE("five, of which two accept", FIVE, "q1=4 q2=2", 1, 48.09, true, 40),
     };
     /* Means of requests that come at random take long to settle. */

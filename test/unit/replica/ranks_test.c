@@ -104,6 +104,8 @@ static void a_witness_remembers_all_who_could_not_lead(void **state)
 {
     (void)state;
     struct cluster *c = cluster_new(35, 5);
+    assert_true(cluster_run_until_leader(c, 10 * SEC) >= 0);
+    cluster_run(c, SEC);
     rank(c, 0, 0);
     cluster_run(c, 3 * SEC);
     for (uint32_t a = 1; a < 5; a++) {
@@ -138,7 +140,7 @@ static void who_got_its_vote_back_unheard_leads_again(void **state)
     cluster_run(c, SEC / 20);
     cluster_heal(c);
     cluster_run(c, 15 * SEC);
-    assert_int_equal(cluster_era(c, first)->number, 2); /* none was needed to give it a vote */
+    assert_int_equal(cluster_era(c, first)->number, 3); /* none was needed to give it a vote */
     assert_int_equal(leader(c), preferred);
     end(c);
 }

@@ -42,6 +42,22 @@ static void a_message_of_a_newer_release_is_ignored_with_one_warning(void **stat
     cluster_free(c);
 }
 
+static void a_peer_that_is_two_releases_behind_is_ignored_and_named(void **state)
+{
+    (void)state;
+    struct cluster *c;
+    struct replica *r = probe_follower(&c, "install each release up to");
+    uint64_t known = metadata_of(r, r->leader).incarnation;
+    struct message handshake = {MESSAGE_HANDSHAKE, .era = r->era.number, .incarnation = known + 1,
+                                .voter_status = VOTER_LOST,
+                                .cluster_version = CLUSTER_VERSION_FLOOR - 1};
+    uint8_t raw[MESSAGE_HEADER_MAX];
+    dispatch_message(r, r->leader, message_encode(&handshake, raw, sizeof raw), NULL);
+    assert_int_equal(probe.logged, 1);
+    assert_int_equal(metadata_of(r, r->leader).incarnation, known);
+    cluster_free(c);
+}
+
 static void an_unknown_member_is_reported_only_if_it_keeps_connecting(void **state)
 {
     (void)state;
@@ -113,34 +129,6 @@ static struct request *request_of(struct call *call)
     *call = (struct call){0};
     request_init(&call->request, on_done);
     return &call->request;
-}
-
-static enum refusal add_learner(struct cluster *c, struct replica *r, const char *url)
-{
-    struct call call;
-    struct bytes urls[] = {bytes_text(url)};
-    struct member_change change = {MEMBER_ADD_LEARNER, .peer_urls = urls, .peer_urls_count = 1};
-    replica_change_member(r, request_of(&call), &change);
-    cluster_run(c, 2 * SECOND);
-    assert_true(call.finished);
-    return call.refusal;
-}
-
-static void a_url_is_refused_while_an_old_member_cannot_dial_it(void **state)
-{
-    (void)state;
-    struct cluster *c;
-    struct replica *r = probe_follower(&c, "refused a peer URL with an IPv6 zone");
-    cluster_install(c, r->self % 3, 3);
-    cluster_run(c, 5 * SECOND);
-    assert_int_equal(add_learner(c, r, "http://[fe80::1%25eth0]:2380"), REFUSAL_OLD_MEMBERS);
-    assert_int_equal(probe.logged, 1);
-    char url[IDENTITY_V4_URL_MAX + 1] = "http://";
-    memset(url + strlen(url), 'a', IDENTITY_V4_URL_MAX - strlen(url));
-    probe.text = "refused a peer URL of more than";
-    assert_int_equal(add_learner(c, r, url), REFUSAL_OLD_MEMBERS);
-    assert_int_equal(probe.logged, 2);
-    cluster_free(c);
 }
 
 static void a_full_configuration_takes_no_more_members(void **state)
@@ -499,10 +487,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_member_stops_if_the_leader_contradicts_a_committed_entry),
         cmocka_unit_test(a_message_of_a_newer_release_is_ignored_with_one_warning),
+        cmocka_unit_test(a_peer_that_is_two_releases_behind_is_ignored_and_named),
         cmocka_unit_test(an_unknown_member_is_reported_only_if_it_keeps_connecting),
         cmocka_unit_test(a_sole_member_ignores_an_unknown_member_until_its_handshake_matches),
         cmocka_unit_test(the_rank_of_an_unknown_member_cannot_be_changed),
-        cmocka_unit_test(a_url_is_refused_while_an_old_member_cannot_dial_it),
         cmocka_unit_test(a_full_configuration_takes_no_more_members),
         cmocka_unit_test(commit_waits_end_in_the_order_of_their_times),
         cmocka_unit_test(malformed_reports_and_summaries_of_a_peer_are_ignored),

@@ -26,7 +26,7 @@ struct scene {
 
 static struct scene begin(uint64_t snapshot_slots)
 {
-    struct scene s = {.c = cluster_new_with(7, 3, snapshot_slots, 0)};
+    struct scene s = {.c = cluster_new_with(9, 3, snapshot_slots, 0)};
     assert_true(cluster_run_until_leader(s.c, 20 * SECONDS) >= 0);
     cluster_run(s.c, 3 * SECONDS);
     s.leader = (uint32_t)cluster_run_until_leader(s.c, SECONDS);

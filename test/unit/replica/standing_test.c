@@ -94,7 +94,7 @@ static void a_vote_comes_back_by_the_log_where_somebody_is_gone(void **state)
     (void)state;
     struct cluster *c = five_of_which_one_is_dead_and_one_wiped(25);
     cut_between(c, 2, 3, false);
-    for (int i = 0; i < 1000 && cluster_era(c, 3)->number == 1; i++) {
+    for (int i = 0; i < 1000 && cluster_era(c, 3)->number < 3; i++) {
         assert_false(cluster_votes(c, 3));
         cluster_run(c, SEC / 100);
     }
@@ -106,13 +106,13 @@ static void a_vote_comes_back_by_the_log_where_somebody_is_gone(void **state)
     cluster_restart(c, 3); /* it keeps it */
     cluster_run(c, SEC);
     assert_true(cluster_votes(c, 3));
-    assert_int_equal(cluster_era(c, 3)->number, 2);
+    assert_int_equal(cluster_era(c, 3)->number, 3);
     cluster_restart(c, 1);
     cluster_run(c, SEC);
     cluster_wipe(c, 3);
     cluster_admit(c, 3);
     cluster_run(c, SEC);
-    assert_int_equal(cluster_era(c, 3)->number, 2); /* which gave the vote to another start */
+    assert_int_equal(cluster_era(c, 3)->number, 3); /* which gave the vote to another start */
     assert_false(cluster_votes(c, 3));
     cluster_run(c, 3 * SEC);
     assert_true(cluster_votes(c, 3));
@@ -126,9 +126,9 @@ static void a_disk_whose_vote_the_log_gave_away_has_none(void **state)
 {
     (void)state;
     struct cluster *c = five_of_which_one_is_dead_and_one_wiped(29);
-    for (int i = 0; i < 1000 && cluster_era(c, 2)->number == 1; i++)
+    for (int i = 0; i < 1000 && cluster_era(c, 2)->number < 3; i++)
         cluster_run(c, SEC / 100);
-    assert_int_equal(cluster_era(c, 2)->number, 2);
+    assert_int_equal(cluster_era(c, 2)->number, 3);
     for (uint32_t i = 0; i < 4; i++) {
         if (i != 2)
             cut_between(c, i, 2, true);
@@ -140,7 +140,7 @@ static void a_disk_whose_vote_the_log_gave_away_has_none(void **state)
     cut_between(c, 2, 3, false);
     cluster_restart(c, 4);
     cluster_run(c, 10 * SEC);
-    assert_int_equal(cluster_era(c, 3)->number, 2);
+    assert_int_equal(cluster_era(c, 3)->number, 3);
     assert_false(cluster_votes(c, 3));
     cluster_restart(c, 0);
     cluster_restart(c, 1);

@@ -4,6 +4,7 @@
  * that nobody dies, starts or is healed but by a test. */
 #include "replica/support_cluster.h"
 
+#include "replica/proposals/proposals.h"
 #include "replica/recovery/state.h"
 #include "sim/disk_file.h"
 #include "sim/internal.h"
@@ -233,7 +234,7 @@ static int leader_of(struct cluster *c)
         if (!member_works(&c->sim.members[i]))
             continue;
         replica_status(c->sim.members[i].replica, &status);
-        if (status.leading)
+        if (status.leading && !version_is_below_floor(c->sim.members[i].replica))
             return (int)i;
     }
     return -1;

@@ -29,7 +29,8 @@ void cluster_free(struct cluster *cluster);
 
 /* Lets virtual time pass. */
 void cluster_run(struct cluster *cluster, uint64_t ns);
-/* Runs until some live member leads and has told so, at most `ns`; its place, or -1. */
+/* Runs until some live member leads and has told so, at most `ns`; its place, or -1. A new cluster
+ * has then raised its version, and is in its second era. */
 int cluster_run_until_leader(struct cluster *cluster, uint64_t ns);
 /* Runs until no client waits any more, at most `ns`. */
 bool cluster_run_until_quiet(struct cluster *cluster, uint64_t ns);

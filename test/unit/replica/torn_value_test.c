@@ -63,7 +63,9 @@ static void no_member_gives_up_its_log(void **state)
     cluster_submit(c, 0, &request, &put);
     cluster_run(c, 20 * MS);
     for (uint32_t i = 0; i < MEMBERS; i++) {
-        tear_write(&sim->members[i]);
+        /* Under Mencius, the owner of a slot sends the value only once it is on its disk. */
+        if (i == 0 || sim->options.engine != engine_mencius.id)
+            tear_write(&sim->members[i]);
         cluster_crash(c, i, true);
         cluster_hold_log(c, i, false);
     }

@@ -1,5 +1,4 @@
 /* Transactions: decided on the state before, refused as a whole, carried out in order. */
-#include "machine/trial.h"
 #include "service/support_machine.h"
 
 #include <string.h>
@@ -379,26 +378,6 @@ static void reading_stops_at_its_budget_and_leaves_writes_out(void **state)
     feed_release(&feed);
 }
 
-static void a_trial_foresees_the_refusal_of_a_transaction_and_changes_nothing(void **state)
-{
-    (void)state;
-    struct feed feed;
-    struct command put = {COMMAND_PUT, .put = {.key = bytes_text("a")}};
-    struct command txn = {COMMAND_TXN, .txn = {.success = &put, .success_count = 1}};
-    feed_init(&feed);
-    uint64_t digest = machine_digest(feed.machine);
-    struct trial trial = trial_run(feed.machine, &txn);
-    assert_false(trial.futile);
-    trial_end(&trial);
-    put.put.lease = 7;
-    trial = trial_run(feed.machine, &txn);
-    assert_true(trial.futile);
-    assert_int_equal(trial.result->refusal, REFUSAL_LEASE_NOT_FOUND);
-    trial_end(&trial);
-    assert_int_equal(machine_digest(feed.machine), digest);
-    feed_release(&feed);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -415,7 +394,6 @@ int main(void)
         cmocka_unit_test(a_transaction_that_changes_nothing_makes_no_revision),
         cmocka_unit_test(the_size_of_a_response_leaves_out_keys_that_are_only_examined),
         cmocka_unit_test(reading_stops_at_its_budget_and_leaves_writes_out),
-        cmocka_unit_test(a_trial_foresees_the_refusal_of_a_transaction_and_changes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,6 @@
 /* Users and roles: what each change does, what it is refused for, and that the whole survives being
  * saved. The answers are etcd's. */
 #include "machine/state.h"
-#include "machine/trial.h"
 #include "service/support_machine.h"
 
 #include <string.h>
@@ -190,30 +189,16 @@ static void users_that_are_saved_and_loaded_are_the_same(void **state)
     fixture_release(&f);
 }
 
-static bool is_futile(struct machine *machine, const struct command *command)
-{
-    struct trial trial = trial_run(machine, command);
-    bool futile = trial.futile;
-    trial_end(&trial);
-    return futile;
-}
-
 /* The last change that is accepted may exceed the limit. */
-static void users_over_the_size_limit_are_neither_imported_nor_copied_for_a_trial(void **state)
+static void users_over_the_size_limit_are_not_imported(void **state)
 {
     (void)state;
     static uint8_t hash[(size_t)USERS_BYTES_MAX];
     const struct users_change add = {USERS_ADD, .name = bytes_text("u"),
                                      .value = bytes_of(hash, sizeof hash)};
-    const struct command enable = {
-        COMMAND_USERS,
-        .payload = PAYLOAD_OF(struct users_change, (struct users_change){.verb = USERS_ENABLE})};
     struct feed feed;
     feed_init(&feed);
-    feed.machine->era.cluster_version = USERS_CLUSTER_VERSION - 1;
-    assert_true(is_futile(feed.machine, &enable)); /* there is no root */
     assert_int_equal(users_apply(&feed.machine->users, &add), REFUSAL_NONE);
-    assert_false(is_futile(feed.machine, &enable));
 
     struct machine *other = machine_new(&feed.mem, machine_era(feed.machine));
     assert_int_equal(machine_take_users(other, machine_users(feed.machine)), STATUS_TOO_LARGE);
@@ -230,7 +215,7 @@ int main(void)
         cmocka_unit_test(a_permission_is_one_for_each_range),
         cmocka_unit_test(what_makes_a_user_another_one_has_a_revision),
         cmocka_unit_test(users_that_are_saved_and_loaded_are_the_same),
-        cmocka_unit_test(users_over_the_size_limit_are_neither_imported_nor_copied_for_a_trial),
+        cmocka_unit_test(users_over_the_size_limit_are_not_imported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

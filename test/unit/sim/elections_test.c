@@ -112,11 +112,10 @@ static void slow_applies_cause_no_election(void **state)
             options.members = seed % 3 == 0 ? 5 : 3;
             options.safety_ns = 60000 * MS;
             options.slow_apply_ns = 8000 * MS;
-            options.compression = false; /* it would raise the cluster version */
             sim_run(&options, &result);
             if (result.failed)
                 fail_msg("%s: %s", result.oracle, result.violation);
-            if (result.eras > 1)
+            if (result.eras > 2)
                 continue;
             applies += result.faults;
             /* The revocation of a Mencius owner counts too, although the leader stays. */

@@ -50,7 +50,6 @@ struct lessor {
     uint64_t checkpoint_ns;  /* no checkpoint is proposed before */
     uint64_t expire_ns;      /* no expiry is proposed before */
     bool held;               /* no lease expires: keys are still moving in from another cluster */
-    bool warned;             /* that checkpoints stay off */
 
     struct list asks; /* renewals and queries that wait to be dispatched */
     struct list sent; /* those that the lessor has yet to answer, in the order of their ids */

@@ -223,34 +223,6 @@ static bool checkpoint_due(struct lessor *l, uint64_t now)
     return visited == CHECKPOINT_BATCH_MAX;
 }
 
-static bool lacks_version(const struct lessor *l)
-{
-    return l->config.checkpoint_ns != 0 &&
-           machine_era(replica_machine(l->replica))->cluster_version <
-               CLUSTER_VERSION_LEASE_CHECKPOINTS;
-}
-
-/* Earlier releases accept and ignore etcd's flags for lease checkpoints. In a cluster that such a
- * release may have run, these flags alone must not raise the cluster version, because that would
- * prevent a rollback. */
-static bool wants_version(const struct lessor *l)
-{
-    return lacks_version(l) && (l->config.checkpoint_consent ||
-                                replica_began_at(l->replica, CLUSTER_VERSION_LEASE_CHECKPOINTS));
-}
-
-static void warn_if_off(struct lessor *l)
-{
-    if (l->warned || !lacks_version(l) || !replica_ready(l->replica) || wants_version(l))
-        return;
-    l->warned = true;
-    replica_log(l->replica, LOG_WARN,
-                "lease checkpoints stay off, because they would prevent a rollback of this cluster "
-                "to 0.2; to turn them on, also give all members --lease-checkpoint-interval=1m");
-}
-
-/* The cluster version is raised before any checkpoint is due, because a reconfiguration restarts
- * the leases. */
 static void checkpoints_tick(struct lessor *l, uint64_t now)
 {
     if (l->config.checkpoint_ns == 0 || now < l->checkpoint_ns)
@@ -258,13 +230,8 @@ static void checkpoints_tick(struct lessor *l, uint64_t now)
     l->checkpoint_ns = now + min_u64(CHECKPOINT_PAUSE_NS, l->config.checkpoint_ns);
     if (!replica_proposes(l->replica) || replica_crowded(l->replica))
         return;
-    if (lacks_version(l)) {
-        l->checkpoint_ns = now + replica_election_timeout(l->replica);
-        if (wants_version(l))
-            (void)replica_raise_version(l->replica, CLUSTER_VERSION_LEASE_CHECKPOINTS);
-    } else if (checkpoint_due(l, now)) {
+    if (checkpoint_due(l, now))
         l->checkpoint_ns = now + MILLISECOND;
-    }
 }
 
 /* --- Expiry ----------------------------------------------------------------------------------- */
@@ -298,7 +265,6 @@ void timers_tick(struct lessor *l, uint64_t now)
     if (l->held && !held && replica_is_lessor(l->replica))
         timers_restart(l); /* the source has renewed these leases until now */
     l->held = held;
-    warn_if_off(l);
     if (held || !replica_is_lessor(l->replica))
         return;
     checkpoints_tick(l, now);
@@ -320,8 +286,6 @@ uint64_t timers_deadline(const struct lessor *l)
     const struct lease_timer *next = checkpoint_next(l);
     uint64_t due = top != NULL ? replica_service_wake(l->replica, top->key) : TIME_NEVER;
     uint64_t wake = max_u64(due, l->expire_ns);
-    if (wants_version(l))
-        wake = min_u64(wake, l->checkpoint_ns);
     if (next != NULL)
         wake = min_u64(wake, max_u64(next->checkpoint_ns, l->checkpoint_ns));
     return wake;
