@@ -446,7 +446,7 @@ static void draw_staleness(struct prng *prng, struct sim_options *o)
     o->staleness_ns = draw_percent(prng, 50) ? draw_logarithmic(prng, 20 * MS, 2 * SECONDS) : 0;
 }
 
-/* With members of earlier releases, clients keep trying to raise the cluster version. */
+/* With members of the previous release, operators keep trying to finish the upgrade. */
 static void draw_versions(struct prng *prng, struct sim_options *o)
 {
     o->old = draw_percent(prng, 20) ? SIM_MILLION / 2 : 0;

@@ -88,7 +88,7 @@ struct sim_options {
     uint32_t wipe;     /* comes back with an empty disk; at most a minority at a time */
     uint32_t mistake;  /* comes back with another member's disk */
     uint32_t restore;  /* comes back with an old copy of its own disk */
-    uint32_t old;      /* runs an earlier release, and is upgraded at some restart */
+    uint32_t old;      /* runs the previous release, and is upgraded at some restart */
     uint32_t diverge;  /* per 100 ms, once: its store differs; 0: members send no reports either */
     uint32_t bit_flip; /* per use of an entry: a bit flips in its memory (memory_faults.c) */
     uint32_t crash_loop; /* per 50 ms, once: members restart 40 to 100 times (crash_loop.c) */

@@ -1,5 +1,5 @@
 /* Bulletins: a front end sends bytes to the same front end on all other members, past the log. They
- * may be lost, and earlier releases ignore them (doc/formats/message.md). */
+ * may be lost (doc/formats/message.md). */
 #ifndef SYNOD_REPLICA_BULLETIN_H
 #define SYNOD_REPLICA_BULLETIN_H
 

@@ -15,7 +15,7 @@
 #define IDENTITY_NAME_MAX 254 /* a DNS name, and the terminator */
 #define IDENTITY_URL_MAX 272  /* such a name with a final dot, a scheme and a port */
 /* The same bounds in version 4 of the encoding. A longer name is stored abbreviated, because the
- * log and --name have all of it. A longer URL needs version 5, which earlier releases refuse. */
+ * log and --name have all of it. A longer URL needs version 5. */
 #define IDENTITY_V4_NAME_MAX 128
 #define IDENTITY_V4_URL_MAX 256
 #define IDENTITY_URLS_MAX 4

@@ -53,7 +53,7 @@ static void publish_leaders(struct replica *r)
         r->write_ns[i] = r->distance_ns >= NEARER_NS ? write_time(r, i) : 0;
     for (uint32_t i = 0; i < r->era.configuration.count; i++) {
         if (probes_of(r, i)->lease_ns == 0)
-            continue; /* 0.6 knows no such order, and both sides of a duel must agree */
+            continue; /* it has sent no probe yet, and both sides of a duel must agree */
         bool equal = members[i].rank == members[self].rank;
         if (equal ? members_nearer(r, i, self) : members[i].rank > members[self].rank)
             r->better |= (member_set)1 << i;

@@ -4,7 +4,7 @@
  *
  * A probe travels in the same queue as entries, so its round trip includes the backlog of the link
  * and the time for which either process did not run. It is the payload of a REPORT without a
- * report, which earlier releases ignore (doc/formats/message.md).
+ * report (doc/formats/message.md).
  *
  * Only the leader's links carry the writes, so idle links between followers prove nothing. While
  * the leader answers late, followers therefore pad a probe now and then, as a trial of their
@@ -339,7 +339,7 @@ static uint64_t read_microseconds(struct reader *in)
     return min_u64(read_varint(in), DELAY_US_MAX) * 1000;
 }
 
-/* 0.6 sends nothing or padding in this place. `list` reads the sender's list of members again. */
+/* `list` reads the sender's list of members again. */
 static void decode_distances(const struct replica *r, struct reader in, struct reader list,
                              struct probe *probe)
 {
