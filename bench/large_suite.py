@@ -41,15 +41,9 @@ class Variant(NamedTuple):
     flags: tuple[str, ...] = ()
 
 
-def compresses(run: cluster.Run) -> bool:
-    """False if --binary names a release without value compression."""
-    return "--value-compression" in generators.run_tool(run, [run.binary, "serve", "--help"])
-
-
 def variants(run: cluster.Run, options: argparse.Namespace) -> list[Variant]:
     found = [Variant(name, name) for name in suites.beside_etcd(options)]
-    if compresses(run):
-        found.insert(1, Variant("synod, compression off", "synod", ("--value-compression", "off")))
+    found.insert(1, Variant("synod, compression off", "synod", ("--value-compression", "off")))
     return found
 
 
@@ -162,7 +156,7 @@ def check_against_generator(system: systems.EtcdLike, keys: int) -> None:
 def large_store(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
     size = data_size(options, 30_000 * MB)
     keys = size // VALUE // 2
-    quota = max(size * 8 // 30 if compresses(run) else size * 5 // 4, 256 * MB)
+    quota = max(size * 8 // 30, 256 * MB)
     require(run, "large-store", memory=1.3 * quota, disk=4 * quota)
     with start(run, Variant("synod", "synod"), quota, size=1) as system, metered(system) as peaks:
         [member] = system.members
@@ -409,7 +403,7 @@ def large_gets(run: cluster.Run, options: argparse.Namespace) -> list[Table]:
                 put(system, "pods", keys, keys, "--sequential")
                 await_compression(system)
                 stored = stored_mb(system)
-                if variant.label == "synod" and compresses(run) and stored * MB > size / 2:
+                if variant.label == "synod" and stored * MB > size / 2:
                     raise cluster.Failure(f"{size / MB:.0f} MB of pods take {stored:.0f} MB, so they are not stored compressed")
                 for shape in ((1, 1), (CONNECTIONS, STREAMS)):
                     figures = generators.synod_bench(run, system, ("get", *shape), options.seconds, "--keys", str(keys))

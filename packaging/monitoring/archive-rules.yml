@@ -4,17 +4,14 @@
 groups:
   - name: synod-archive
     rules:
-      # 1 for each archiver, with the cluster_id of its newest history. Older releases have none.
-      - record: synod:archiver
-        expr: synod_archive_cluster_id or ignoring (cluster_id) synod_archive_history ^ 0
       - alert: SynodArchiveAbsent
         expr: >-
           absent(synod_archive_covered_timestamp_seconds)
           or (count by (job) (max_over_time(synod_archive_history[1d])) unless count by (job) (synod_archive_history)
             unless count by (job) (max_over_time(synod_archive_cluster_id{cluster_id!="0"}[1d])))
           or (count by (job, namespace, cluster, cluster_id) (
-              max_over_time(synod_archive_cluster_id{cluster_id!="0"}[1d]) unless ignoring (cluster_id) synod:archiver)
-            unless count by (job, namespace, cluster, cluster_id) (synod:archiver))
+              max_over_time(synod_archive_cluster_id{cluster_id!="0"}[1d]) unless ignoring (cluster_id) synod_archive_cluster_id)
+            unless count by (job, namespace, cluster, cluster_id) (synod_archive_cluster_id))
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -23,7 +20,7 @@ groups:
       - alert: SynodArchiveStale
         expr: >-
           time() - max by (job, namespace, cluster, cluster_id) (synod_archive_covered_timestamp_seconds
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:archiver) > 300
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_archive_cluster_id) > 300
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -32,9 +29,9 @@ groups:
       - alert: SynodArchiveUnverified
         expr: >-
           time() - max by (job, namespace, cluster, cluster_id) (synod_archive_verified_timestamp_seconds
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:archiver)
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_archive_cluster_id)
           > 2 * max by (job, namespace, cluster, cluster_id) (synod_archive_base_interval_seconds
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:archiver)
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_archive_cluster_id)
         for: 1h
         labels: {severity: warning}
         annotations:

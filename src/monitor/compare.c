@@ -15,23 +15,16 @@ static uint64_t checkpoint_of(uint64_t slot)
     return slot - slot % MACHINE_DIGEST_INTERVAL;
 }
 
-/* A peer of an earlier version reports only the digest of its history. */
-static bool digests_match(struct slot_digests own, struct slot_digests claimed)
-{
-    return claimed.state != 0 ? claimed.state == own.state : claimed.history == own.history;
-}
-
 /* Returns false if the claim cannot be checked. */
 static bool check_claim(struct peer_comparison *peer, const struct machine *machine,
                         struct claim claim)
 {
     struct slot_digests own;
-    if ((claim.digests.history == 0 && claim.digests.state == 0) ||
-        !machine_digests_at(machine, claim.slot, &own))
+    if (claim.state == 0 || !machine_digests_at(machine, claim.slot, &own))
         return false;
     if (claim.slot <= peer->mismatch.slot || claim.slot < peer->matched.slot)
         return true;
-    if (digests_match(own, claim.digests)) {
+    if (own.state == claim.state) {
         peer->matched = claim;
         peer->mismatch = (struct claim){0};
     } else {
@@ -46,20 +39,17 @@ static void check_report(struct peer_comparison *peer, const struct machine *mac
     struct report report;
     if (!report_decode(bytes_of(contact->report, contact->report_size), &report))
         return;
-    uint32_t history = report.digest != 0 ? machine_digest_short(report.digest << 16) : 0;
-    struct claim latest = {report.slot, {history, (uint32_t)report.state_digest}};
-    struct claim checkpoint = {checkpoint_of(report.slot), {0, (uint32_t)report.checkpoint_digest}};
+    struct claim latest = {report.slot, (uint32_t)report.state_digest};
+    struct claim checkpoint = {checkpoint_of(report.slot), (uint32_t)report.checkpoint_digest};
     if (contact->incarnation != peer->incarnation) {
         /* It may have restarted with other data, unless it repeats the claim that differed. */
-        if (latest.slot != peer->mismatch.slot ||
-            !digests_match(peer->mismatch.digests, latest.digests))
+        if (latest.slot != peer->mismatch.slot || latest.state != peer->mismatch.state)
             peer->mismatch = (struct claim){0};
         peer->ahead = peer->matched = peer->majority = (struct claim){0};
         peer->incarnation = contact->incarnation;
     }
     if (peer->majority.slot == 0)
-        peer->majority =
-            (struct claim){report.majority_slot, {0, (uint32_t)report.majority_digest}};
+        peer->majority = (struct claim){report.majority_slot, (uint32_t)report.majority_digest};
     if (check_claim(peer, machine, latest))
         return;
     (void)check_claim(peer, machine, checkpoint);
@@ -125,7 +115,7 @@ static struct claim majority_claim(const struct comparison *comparison,
     for (uint32_t i = 0; i < comparison->peers_count; i++) {
         const struct peer_comparison *peer = &comparison->peers[i];
         if (is_voter(configuration, status->peers[i].id) && status->peers[i].link.up &&
-            is_current(peer, now) && peer->mismatch.slot == 0 && peer->matched.digests.state != 0)
+            is_current(peer, now) && peer->mismatch.slot == 0 && peer->matched.slot != 0)
             claims[count++] = peer->matched;
     }
     for (uint32_t i = 0; i < count; i++) {
@@ -147,8 +137,7 @@ static uint64_t check_majority(struct peer_comparison *peer, const struct machin
     if (claim.slot > machine_slot(machine))
         return 0;
     peer->majority = (struct claim){0};
-    bool differs =
-        machine_digests_at(machine, claim.slot, &own) && own.state != claim.digests.state;
+    bool differs = machine_digests_at(machine, claim.slot, &own) && own.state != claim.state;
     return differs ? claim.slot : 0;
 }
 
@@ -175,11 +164,10 @@ void comparison_update(struct comparison *comparison, const struct machine *mach
         own->differing_peers |= (uint64_t)(peer->mismatch.slot != 0) << i;
         next.outvoted_slot = max_u64(next.outvoted_slot, check_majority(peer, machine, now));
     }
-    struct claim majority =
-        majority_claim(&next, &machine_era(machine)->configuration, status, now,
-                       (struct claim){own->slot, {0, (uint32_t)own->state_digest}});
+    struct claim majority = majority_claim(&next, &machine_era(machine)->configuration, status, now,
+                                           (struct claim){own->slot, (uint32_t)own->state_digest});
     own->majority_slot = majority.slot;
-    own->majority_digest = majority.digests.state;
+    own->majority_digest = majority.state;
     if (majority.slot >= next.outvoted_slot)
         next.outvoted_slot = 0; /* a majority has agreed with this member since */
     *comparison = next;

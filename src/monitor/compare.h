@@ -9,10 +9,10 @@
 #include "monitor/report.h"
 #include "replica/request.h"
 
-/* A peer's reported digests at one slot. An unreported digest is 0; slot 0 means no claim. */
+/* A peer's reported digest at one slot. An unreported digest is 0; slot 0 means no claim. */
 struct claim {
     uint64_t slot;
-    struct slot_digests digests;
+    uint32_t state; /* slot_digests.state */
 };
 
 struct peer_comparison {

@@ -57,7 +57,7 @@ static json_t *report_of(const struct view *view, uint32_t index)
         json_pack("{ss so}", "role", role, "version", document_string(report->version));
     const char *name;
     uint64_t value;
-    for (size_t i = 0; (name = report_figure(report, i, &value)) != NULL; i++)
+    for (size_t i = 0; (name = report_shown(report, i, &value)) != NULL; i++)
         json_object_set_new(object, name, number(value));
     return object;
 }
@@ -103,10 +103,10 @@ static json_t *member_of(const struct monitor *m, uint32_t index)
 /* Clients ask several members and show the status with the greatest weight. In order of priority:
  * the member sees the cluster serve, has the latest era, knows of differing states, has the most
  * reports, is the leader or the member to recover from. While the cluster serves, this release
- * counts one report more, so that the leader of an earlier one does not hide the newer warnings. */
+ * adds 2 to its reports and the previous one 1, so that the newer warnings are shown. */
 static uint64_t weight(const struct monitor *m, uint32_t era)
 {
-    uint64_t reports = m->health.leader >= 0;
+    uint64_t reports = m->health.leader >= 0 ? 2 : 0;
     for (uint32_t i = 0; i < m->view.configuration->count; i++)
         reports += m->view.members[i].reported;
     return (uint64_t)(m->health.leader >= 0) << 40 | (uint64_t)era << 8 |
@@ -231,30 +231,21 @@ static member_set members_with_limits(const struct view *view, uint64_t digest)
 static void notice_limits(const struct view *view, json_t *notices)
 {
     char text[700];
-    member_set capable = 0;
+    member_set reporting = 0;
     member_set most = 0;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
-        uint64_t digest = view->members[i].report.limits_digest;
-        member_set same = digest != LIMITS_UNKNOWN ? members_with_limits(view, digest) : 0;
-        capable |= same;
+        member_set same = members_with_limits(view, view->members[i].report.limits_digest);
+        reporting |= same;
         most = __builtin_popcountll(same) > __builtin_popcountll(most) ? same : most;
     }
-    if (most != capable) {
+    if (most != reporting) {
         (void)snprintf(text, sizeof text, "the limits on %s differ from those on %s",
-                       view_names(view, capable & ~most, " and ").text,
+                       view_names(view, reporting & ~most, " and ").text,
                        view_names(view, most, " and ").text);
         json_array_append_new(notices,
-                              notice(view, "limits differ", capable & ~most, text,
+                              notice(view, "limits differ", reporting & ~most, text,
                                      "Compare them with `synod limit list`. Then copy those of one "
                                      "member to all with `synod limit sync --from MEMBER`."));
-    }
-    member_set older = members_with_limits(view, LIMITS_UNKNOWN);
-    if (older != 0 && capable != members_with_limits(view, LIMITS_NONE)) {
-        (void)snprintf(text, sizeof text, "limits are not enforced by the older release on %s",
-                       view_names(view, older, " and ").text);
-        json_array_append_new(notices, notice(view, "limits differ", older, text,
-                                              "Upgrade, or remove the limits that `synod limit "
-                                              "list` shows."));
     }
 }
 

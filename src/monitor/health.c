@@ -94,9 +94,8 @@ static void find_able(struct observer *observer, member_set alive)
             continue; /* it is isolated, so it has failed already */
         if (member->restarts > 0)
             continue;
-        if (member->reported
-                ? !report->diverged && !report->directory_lost && member->lag_s < LAGGING_S
-                : member->older)
+        if (member->reported && !report->diverged && !report->directory_lost &&
+            member->lag_s < LAGGING_S)
             observer->sound |= MEMBER_BIT(i);
     }
 }
@@ -337,8 +336,8 @@ static bool is_restore_stuck(const struct view *view)
     bool waits = false;
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         const struct report *report = &view->members[i].report;
-        if (!view->members[i].reported || report->era == 0 || report->votes || report->lost ||
-            report->slot == 0 || report->slot != view->members[0].report.slot)
+        if (!view->members[i].reported || report->votes || report->lost || report->slot == 0 ||
+            report->slot != view->members[0].report.slot)
             return false;
         restored |= report->bootstrapping != 0;
         waits |= !report->bootstrapping;

@@ -29,7 +29,6 @@ struct view_member {
     char client_url[272];
     char peer_url[272];
     bool unnamed;  /* it was added, and has not published its name yet */
-    bool older;    /* its version sends no reports */
     bool reported; /* `report` is current; otherwise it is the last one, or zero */
     bool linked;   /* the observer's connections to it and from it are both open */
     bool fresh;    /* it has started or reappeared within CUT_MS, so its links may not be up yet */
@@ -122,6 +121,9 @@ __attribute__((format(printf, 4, 5))) void health_notice(struct cluster_health *
                                                          const char *format, ...);
 /* Adds the warnings. `alive` and `hears` must be filled in first. */
 void health_find_warnings(const struct view *view, struct cluster_health *health);
+
+/* imports.c */
+void health_find_imports(const struct view *view, struct cluster_health *health);
 
 /* outlook.c: the quota, certificates, limits and backups */
 void health_find_quota(const struct view *view, struct cluster_health *health);

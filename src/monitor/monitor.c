@@ -29,19 +29,10 @@ const struct sample *monitor_sample(const struct monitor *m, uint64_t back)
 
 /* --- This member ------------------------------------------------------------------------------*/
 
-static bool is_older(const struct replica_peer *peer)
-{
-    return peer->cluster_version != 0 && peer->cluster_version < CLUSTER_VERSION_FLOOR;
-}
-
-/* A member of a release without reports sends only engine messages, so silence between followers
- * means nothing. */
 static struct report_peer observe_peer(const struct monitor *m, const struct replica_peer *peer)
 {
     struct report_peer seen = {peer->node, peer->link.incoming_ns != 0, SILENT_EVER};
-    if (is_older(peer) && peer->link.up && !m->status.leading && m->status.leader != peer->id)
-        seen.silent_ms = 0;
-    else if (peer->link.heard_ns != 0)
+    if (peer->link.heard_ns != 0)
         seen.silent_ms = ms_since(m, peer->link.heard_ns);
     return seen;
 }
@@ -210,7 +201,6 @@ static void view_peer(const struct monitor *m, const struct replica_peer *peer,
 {
     const struct replica_contact *contact = peer->contact;
     const struct world_link *link = &peer->link;
-    member->older = is_older(peer);
     member->slow_ms = peer->slow_ns / MILLISECOND;
     member->restarts = peer->restarts >= RESTART_LOOP ? peer->restarts : 0;
     member->linked = link->up && link->incoming_ns != 0;
@@ -271,10 +261,10 @@ static uint64_t backup_age(uint64_t covered_ms, uint64_t now_ms)
     return covered_ms == 0 ? 0 : now_ms > covered_ms ? now_ms - covered_ms : 1;
 }
 
-/* The present value of a figure that advances with time. An earlier release reports none. */
-static uint64_t advanced(const struct view_member *member, uint64_t figure_ms, uint64_t default_ms)
+/* The present value of a figure that advances with time. It stays 0 if it is not set. */
+static uint64_t advanced(const struct view_member *member, uint64_t figure_ms)
 {
-    return figure_ms != 0 ? figure_ms + member->report_age_ms : default_ms;
+    return figure_ms != 0 ? figure_ms + member->report_age_ms : 0;
 }
 
 /* Takes over the backup reports that a peer has, if they are newer. */
@@ -282,35 +272,29 @@ static void adopt_backups(struct monitor *m, const struct view_member *member)
 {
     struct report *own = &m->own;
     const struct report *peer = &member->report;
-    uint64_t now = m->config.world->ops->wall_ms(m->config.world);
     if (peer->archive_sequence > own->archive_sequence) {
         own->archive_sequence = peer->archive_sequence;
         own->archive_state = peer->archive_state;
         own->archive_covered_ms = peer->archive_covered_ms;
         own->archive_due_ms = peer->archive_due_ms;
-        own->archive_clock_ms = advanced(member, peer->archive_clock_ms, now);
-        own->archive_age_ms =
-            advanced(member, peer->archive_age_ms, backup_age(peer->archive_covered_ms, now));
-        own->retention_stalled = own->archive_id = own->archive_fault = 0;
-        own->archiver_tls = (struct report_tls){0};
+        own->archive_clock_ms = advanced(member, peer->archive_clock_ms);
+        own->archive_age_ms = advanced(member, peer->archive_age_ms);
+        own->retention_stalled = peer->retention_stalled;
+        own->archive_fault = peer->archive_fault;
+        own->archiver_tls = peer->archiver_tls;
+        own->archive_id = 0;
     }
     if (peer->archive_retired > own->archive_retired) {
         own->archive_retired = peer->archive_retired;
         own->archive_id = 0;
     }
-    if (peer->archive_sequence == own->archive_sequence) { /* an earlier release drops these */
-        own->retention_stalled |= peer->retention_stalled;
-        if (peer->archive_retired == own->archive_retired)
-            own->archive_id = max_u64(own->archive_id, peer->archive_id);
-        own->archive_fault = max_u64(own->archive_fault, peer->archive_fault);
-        if (peer->archiver_tls.expires_s != 0)
-            own->archiver_tls = peer->archiver_tls;
-    }
+    if (peer->archive_sequence == own->archive_sequence &&
+        peer->archive_retired == own->archive_retired)
+        own->archive_id = max_u64(own->archive_id, peer->archive_id);
     if (peer->snapshot_sequence > own->snapshot_sequence) {
         own->snapshot_sequence = peer->snapshot_sequence;
         own->snapshot_covered_ms = peer->snapshot_covered_ms;
-        own->snapshot_age_ms =
-            advanced(member, peer->snapshot_age_ms, backup_age(peer->snapshot_covered_ms, now));
+        own->snapshot_age_ms = advanced(member, peer->snapshot_age_ms);
     }
 }
 
@@ -493,7 +477,7 @@ static uint64_t summary_hash(const struct monitor *m)
         sum = hash_fold(sum, m->own.tls[port].expires_s * 4 + m->own.tls[port].files);
     for (uint32_t i = 0; i < m->status.peers_count; i++) {
         const struct replica_peer *peer = &m->status.peers[i];
-        sum = sum * 31 + peer->link.incoming_ns + peer->link.connects + peer->cluster_version +
+        sum = sum * 31 + peer->link.incoming_ns + peer->link.connects +
               (m->own.peers[i].silent_ms < CUT_MS);
     }
     return sum;

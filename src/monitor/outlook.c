@@ -50,8 +50,8 @@ struct quota_outlook view_quota(const struct view *view)
     return quota;
 }
 
-/* Would a compaction take every member below the warning level? A member that does not report its
- * history is taken to have the observer's. */
+/* Would a compaction take every member below the warning level? A member whose report was cut short
+ * is taken to have the observer's history. */
 static bool compaction_suffices(const struct view *view)
 {
     for (uint32_t i = 0; i < view->configuration->count; i++) {

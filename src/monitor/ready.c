@@ -11,7 +11,7 @@ static member_set awaited_voters(const struct view *view)
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         const struct view_member *member = &view->members[i];
         unlinked |= member->linked ? 0 : MEMBER_BIT(i);
-        unreported |= member->reported || member->older ? 0 : MEMBER_BIT(i);
+        unreported |= member->reported ? 0 : MEMBER_BIT(i);
     }
     return (unlinked & others) != 0 ? (unlinked | unreported) & others & health_alive(view) : 0;
 }

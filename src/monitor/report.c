@@ -1,40 +1,41 @@
-/* Encodes and decodes a member's status report (report.h). One table lists the numeric fields, for
- * both the wire format and /status.json. Add new fields at its end, for compatibility. */
+/* Encodes and decodes a member's status report (report.h). One table lists the numeric fields in
+ * the order of the wire format. Add new fields at its end, for compatibility. */
 #include "monitor/report.h"
 
 #define FIGURE_MAX (UINT64_C(1) << 53) /* JSON parsers lose precision above this */
 #define FIGURES_ESSENTIAL 43           /* up to unknown_caller; these always fit */
-#define FIGURE(name) #name, offsetof(struct report, name)
+#define FIGURE(field) NULL, offsetof(struct report, field)
+#define SHOWN(field) #field, offsetof(struct report, field)
 
 static const struct {
-    const char *name;
+    const char *name; /* in /status.json; NULL: only peers get it */
     size_t at;
 } figures[] = {
-    {FIGURE(leader)},
-    {FIGURE(term)},
-    {FIGURE(slot)},
-    {FIGURE(revision)},
-    {FIGURE(votes)},
-    {FIGURE(diverged)},
-    {FIGURE(disk_full)},
+    {SHOWN(leader)},
+    {SHOWN(term)},
+    {SHOWN(slot)},
+    {SHOWN(revision)},
+    {SHOWN(votes)},
+    {SHOWN(diverged)},
+    {SHOWN(disk_full)},
     {FIGURE(directory_lost)},
     {FIGURE(disk_wait_ms)},
     {FIGURE(sync_median_us)},
-    {FIGURE(sync_p99_us)},
+    {SHOWN(sync_p99_us)},
     {FIGURE(writes)},
     {FIGURE(write_p99_us)},
     {FIGURE(stalled_ms)},
-    {FIGURE(store_bytes)},
-    {FIGURE(quota_bytes)},
-    {FIGURE(uptime_s)},
-    {FIGURE(state_age_ms)},
+    {SHOWN(store_bytes)},
+    {SHOWN(quota_bytes)},
+    {SHOWN(uptime_s)},
+    {SHOWN(state_age_ms)},
     {FIGURE(digest)},
     {FIGURE(state_digest)},
     {FIGURE(checkpoint_digest)},
     {FIGURE(differing_peers)},
-    {FIGURE(logical_bytes)},
-    {FIGURE(installing)},
-    {FIGURE(catching_up)},
+    {SHOWN(logical_bytes)},
+    {SHOWN(installing)},
+    {SHOWN(catching_up)},
     {FIGURE(majority_slot)},
     {FIGURE(majority_digest)},
     {FIGURE(starved)},
@@ -44,23 +45,23 @@ static const struct {
     {FIGURE(rolled_back)},
     {FIGURE(server_lines)},
     {FIGURE(server_lines_age)},
-    {FIGURE(server_lines_differ)},
+    {SHOWN(server_lines_differ)},
     {FIGURE(limits_digest)},
-    {FIGURE(era)},
+    {SHOWN(era)},
     {FIGURE(lost)},
     {FIGURE(bootstrapping)},
     {FIGURE(applied_term)},
     {FIGURE(unapplied)},
     {FIGURE(accepted_term)},
     {FIGURE(unknown_caller)},
-    {"client_tls", offsetof(struct report, tls[PORT_CLIENTS].use)},
-    {"client_certificate_expires_s", offsetof(struct report, tls[PORT_CLIENTS].expires_s)},
-    {"client_certificate_life_s", offsetof(struct report, tls[PORT_CLIENTS].life_s)},
-    {"client_certificate_files", offsetof(struct report, tls[PORT_CLIENTS].files)},
-    {"peer_tls", offsetof(struct report, tls[PORT_MEMBERS].use)},
-    {"peer_certificate_expires_s", offsetof(struct report, tls[PORT_MEMBERS].expires_s)},
-    {"peer_certificate_life_s", offsetof(struct report, tls[PORT_MEMBERS].life_s)},
-    {"peer_certificate_files", offsetof(struct report, tls[PORT_MEMBERS].files)},
+    {FIGURE(tls[PORT_CLIENTS].use)},
+    {FIGURE(tls[PORT_CLIENTS].expires_s)},
+    {FIGURE(tls[PORT_CLIENTS].life_s)},
+    {FIGURE(tls[PORT_CLIENTS].files)},
+    {FIGURE(tls[PORT_MEMBERS].use)},
+    {FIGURE(tls[PORT_MEMBERS].expires_s)},
+    {FIGURE(tls[PORT_MEMBERS].life_s)},
+    {FIGURE(tls[PORT_MEMBERS].files)},
     {FIGURE(history_bytes)},
     {FIGURE(quota_full_in_s)},
     {FIGURE(retention_s)},
@@ -73,34 +74,41 @@ static const struct {
     {FIGURE(archive_due_ms)},
     {FIGURE(snapshot_sequence)},
     {FIGURE(snapshot_covered_ms)},
-    {"client_certificate_generated", offsetof(struct report, tls[PORT_CLIENTS].generated)},
+    {FIGURE(tls[PORT_CLIENTS].generated)},
     {FIGURE(failed_trials)},
     {FIGURE(failed_tls_links)},
-    {FIGURE(disk_low)},
+    {SHOWN(disk_low)},
     {FIGURE(retention_stalled)},
     {FIGURE(archive_clock_ms)},
     {FIGURE(archive_age_ms)},
-    {FIGURE(snapshot_age_ms)},
+    {SHOWN(snapshot_age_ms)},
     {FIGURE(set_aside)},
     {FIGURE(archive_id)},
     {FIGURE(archive_retired)},
     {FIGURE(archive_fault)},
-    {"archiver_certificate_expires_s", offsetof(struct report, archiver_tls.expires_s)},
-    {"archiver_certificate_life_s", offsetof(struct report, archiver_tls.life_s)},
-    {FIGURE(read_mode)},
-    {FIGURE(recent_reads)},
-    {FIGURE(recent_writes)},
-    {FIGURE(local_reads_percent)},
+    {FIGURE(archiver_tls.expires_s)},
+    {FIGURE(archiver_tls.life_s)},
+    {SHOWN(read_mode)},
+    {SHOWN(recent_reads)},
+    {SHOWN(recent_writes)},
+    {SHOWN(local_reads_percent)},
     {FIGURE(local_read_prefixes)},
 };
 
-const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value)
+static uint64_t figure_at(const struct report *report, size_t index)
 {
-    if (index >= COUNT_OF(figures))
-        return NULL;
-    uint64_t value = *(const uint64_t *)((const char *)report + figures[index].at);
-    *ret_value = value < FIGURE_MAX ? value : FIGURE_MAX;
-    return figures[index].name;
+    return min_u64(*(const uint64_t *)((const char *)report + figures[index].at), FIGURE_MAX);
+}
+
+const char *report_shown(const struct report *report, size_t index, uint64_t *ret_value)
+{
+    for (size_t i = 0; i < COUNT_OF(figures); i++) {
+        if (figures[i].name != NULL && index-- == 0) {
+            *ret_value = figure_at(report, i);
+            return figures[i].name;
+        }
+    }
+    return NULL;
 }
 
 struct report_peer report_peer(const struct report *report, uint16_t node)
@@ -114,10 +122,9 @@ struct report_peer report_peer(const struct report *report, uint16_t node)
 
 static void encode(struct buffer *out, const struct report *report, uint8_t count)
 {
-    uint64_t value;
     buffer_u8(out, count);
-    for (size_t i = 0; i < count && report_figure(report, i, &value) != NULL; i++)
-        buffer_varint(out, value);
+    for (size_t i = 0; i < count; i++)
+        buffer_varint(out, figure_at(report, i));
     buffer_sized(out, bytes_text(report->version));
     buffer_sized(out, bytes_text(report->metrics_url));
     buffer_u8(out, (uint8_t)report->peers_count);
@@ -128,8 +135,8 @@ static void encode(struct buffer *out, const struct report *report, uint8_t coun
     }
 }
 
-/* Earlier releases drop a report above REPORT_SIZE_MAX, so that limit cannot grow. Only a cluster
- * of about 30 members, most of them never heard, can reach it. */
+/* The previous release drops a report above REPORT_SIZE_MAX, so that limit cannot grow. Only a
+ * cluster of about 30 members, most of them never heard, can reach it. */
 void report_encode(struct buffer *out, const struct report *report)
 {
     const struct buffer empty = *out;

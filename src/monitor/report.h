@@ -7,7 +7,6 @@
 #include "quorum/quorum.h"
 
 #define SILENT_EVER (UINT64_C(1) << 40) /* a silence in ms that means "never heard" */
-#define LIMITS_UNKNOWN 0                /* its release has no limits */
 #define LIMITS_NONE 1
 
 enum tls_use {
@@ -78,11 +77,11 @@ struct report {
     uint64_t quota_bytes;
     uint64_t uptime_s;
     uint64_t state_age_ms;      /* rounded up; 0: unknown (replica_age) */
-    uint64_t digest;            /* 48 bits of the machine's digest at `slot`; 0: not reported */
-    uint64_t state_digest;      /* slot_digests.state at `slot`; 0: not reported */
+    uint64_t digest;            /* 48 bits of the machine's digest at `slot` */
+    uint64_t state_digest;      /* slot_digests.state at `slot`; 0: it has no data */
     uint64_t checkpoint_digest; /* the same at the last multiple of MACHINE_DIGEST_INTERVAL */
     uint64_t differing_peers;   /* bit i: the state of peers[i] differs from the reporter's */
-    uint64_t logical_bytes;     /* store_bytes without compression; 0: not reported */
+    uint64_t logical_bytes;     /* store_bytes without compression */
     uint64_t installing;        /* this and the next: 0 or 1; see replica_readable */
     uint64_t catching_up;
     uint64_t majority_slot;   /* at which it has seen a majority of the voters agree; 0: none */
@@ -95,15 +94,15 @@ struct report {
     uint64_t server_lines; /* this and the next: see monitor_lines */
     uint64_t server_lines_age;
     uint64_t server_lines_differ; /* 0 or 1: they differ from the membership */
-    uint64_t limits_digest; /* LIMITS_UNKNOWN, LIMITS_NONE, or a checksum of its client limits */
-    uint64_t era;           /* 0: its release reports neither this nor the next six */
-    uint64_t lost;          /* this and the next: 0 or 1; see replica_status */
+    uint64_t limits_digest;       /* LIMITS_NONE, or a checksum of its client limits */
+    uint64_t era;
+    uint64_t lost; /* this and the next: 0 or 1; see replica_status */
     uint64_t bootstrapping;
     uint64_t applied_term;   /* the latest in its applied entries */
     uint64_t unapplied;      /* see replica_unapplied */
     uint64_t accepted_term;  /* the latest in all its entries */
     uint64_t unknown_caller; /* 0 or 1; see replica_status */
-    /* The rest is all zero if the sender's release lacks it, or if it did not fit. */
+    /* The rest is all zero if it did not fit. */
     struct report_tls tls[PORTS];
     uint64_t history_bytes;   /* the part of store_bytes that a compaction would free */
     uint64_t quota_full_in_s; /* 0: not within QUOTA_FORECAST_S */
@@ -122,7 +121,7 @@ struct report {
     uint64_t set_aside;         /* 0 or 1: it has no vote, and has files in damaged/ */
     uint64_t disk_low;          /* 0 or 1: less than DISK_LOW_MIB, or no inode, is free */
     uint64_t retention_stalled; /* 0 or 1: of the archive */
-    /* These three advance with the monotonic clock; 0: not reported. */
+    /* These three advance with the monotonic clock; 0: not set. */
     uint64_t archive_clock_ms; /* the present, on the clock that gave archive_due_ms */
     uint64_t archive_age_ms;   /* this and the next: since the covered time */
     uint64_t snapshot_age_ms;
@@ -145,7 +144,7 @@ struct report {
     } peers[MEMBERS_MAX];
 };
 
-/* False: the report has only the figures up to `unknown_caller`. */
+/* False: the report was too large, and has only the figures up to `unknown_caller`. */
 static inline bool report_is_complete(const struct report *report)
 {
     return report->tls[PORT_CLIENTS].use != TLS_USE_UNKNOWN;
@@ -155,8 +154,9 @@ static inline bool report_is_complete(const struct report *report)
 void report_encode(struct buffer *out, const struct report *report);
 /* False if the report is malformed. Fields added by a later version are skipped. */
 bool report_decode(struct bytes bytes, struct report *ret_report);
-/* Iterates over the numeric fields, from index 0. Returns the name, or NULL after the last. */
-const char *report_figure(const struct report *report, size_t index, uint64_t *ret_value);
+/* Iterates over the numeric fields that /status.json shows, from index 0. Returns the name, or NULL
+ * after the last. */
+const char *report_shown(const struct report *report, size_t index, uint64_t *ret_value);
 /* The report's entry for a peer. An unknown peer is returned as never heard. */
 struct report_peer report_peer(const struct report *report, uint16_t node);
 

@@ -11,7 +11,7 @@ static bool is_lost_for_good(const struct view *view, const struct cluster_healt
     for (uint32_t i = 0; i < configuration->count; i++) {
         const struct report *report = &view->members[i].report;
         bool voter = (voters & MEMBER_BIT(i)) != 0;
-        if (voter && (!view->members[i].reported || report->era == 0))
+        if (voter && !view->members[i].reported)
             return false;
         if (!view->members[i].reported)
             continue;

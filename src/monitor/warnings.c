@@ -2,7 +2,7 @@
  * from the others, and the advice for the operator. The "observer" is the member that computes the
  * status. */
 #include "monitor/described.h"
-#include "store/import_leases.h"
+#include "quorum/releases.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -437,6 +437,18 @@ static void find_log(const struct view *view, uint32_t index, struct cluster_hea
                     name, name);
 }
 
+static void find_release(const struct view *view, uint32_t index, struct cluster_health *health)
+{
+    const struct view_member *member = &view->members[index];
+    const char *release = member->report.version;
+    if (release[0] != '\0' && strverscmp(release, PREVIOUS_RELEASE) < 0)
+        health_warn(health, "old release", MEMBER_BIT(index),
+                    "%s runs release %s, which is too old to share a cluster with " SYNOD_VERSION
+                    "\n"
+                    "Install each release up to " PREVIOUS_RELEASE " on it first, in order.",
+                    member->name, release);
+}
+
 static bool has_diverged(const struct view *view, uint32_t index)
 {
     const struct view_member *member = &view->members[index];
@@ -454,8 +466,8 @@ static bool reports_difference(const struct report *report, uint16_t node)
 }
 
 /* The members whose state differs from this one's. One side's report is enough: only the member
- * that is ahead may be able to compare. Earlier versions do not compare, but may be at the same
- * slot. */
+ * that is ahead may be able to compare. Members that do not hear each other may still be at the
+ * same slot. */
 static member_set conflicts_of(const struct view *view, uint32_t index)
 {
     const struct member *members = view->configuration->members;
@@ -709,52 +721,12 @@ static void find_setup(const struct view *view, struct cluster_health *health)
     }
 }
 
-static void find_imports(const struct view *view, struct cluster_health *health)
-{
-    static const struct {
-        const char *source;
-        const char *effect;
-        const char *command;
-        const char *first;
-    } kinds[COUNT_OF(view->imports)] = {
-        [IMPORT_ETCD_UNFINISHED] =
-            {"etcd", "keys may be missing or outdated, and the imported leases may never expire",
-             "`synod import` again (it cannot resume after any other write or deletion)",
-             "revoke the imported leases (`synod lease list`), and "},
-        [IMPORT_ZOOKEEPER_UNFINISHED] = {"ZooKeeper", "znodes may be missing or outdated",
-                                         "`synod import zookeeper` again for the same path", ""},
-        [IMPORT_CONSUL_UNFINISHED] = {"Consul", "keys may be missing or outdated",
-                                      "`synod import consul` again for the same prefix", ""},
-    };
-    if (view->awaits_import && health->leader >= 0)
-        health_warn(health, "import pending", MEMBER_BIT(view->self),
-                    "%s refuses ZooKeeper's clients: its dataDir holds ZooKeeper's data, and no "
-                    "import has finished\n"
-                    "Run `synod import zookeeper DATA_DIR`. To serve without that data, move "
-                    "version-2 out of dataDir on each member, and restart it.",
-                    view->members[view->self].name);
-    if (view->receives_etcd)
-        health_warn(health, "import unfinished", 0,
-                    "a live import from etcd is unfinished: etcd may be read-only\n"
-                    "This cluster refuses clients until the import ends. "
-                    "If it is running, let it finish. Otherwise run `synod import --live` again. "
-                    "To keep etcd, add --abort, and then discard this cluster.");
-    for (size_t i = 0; i < COUNT_OF(kinds); i++) {
-        if (view->imports[i] != 0)
-            health_warn(health, "import unfinished", 0,
-                        "an import from %s is unfinished: %s\n"
-                        "If it is running, let it finish. If it was interrupted, run %s. To keep "
-                        "the data as it is, %srun `synod lease revoke %" PRIx64 "` as root.",
-                        kinds[i].source, kinds[i].effect, kinds[i].command, kinds[i].first,
-                        (uint64_t)view->imports[i]);
-    }
-}
-
 /* Adds the most severe warnings first, and causes before effects: a cut link before the lag. */
 void health_find_warnings(const struct view *view, struct cluster_health *health)
 {
     static void (*const checks[])(const struct view *, uint32_t, struct cluster_health *) = {
-        find_caller, find_disk, find_state, find_speed, find_doubt, find_clock, find_log};
+        find_release, find_caller, find_disk,  find_state,
+        find_speed,   find_doubt,  find_clock, find_log};
     find_divergence(view, health);
     find_lost_quorum(view, health);
     if (view->no_space)
@@ -775,7 +747,7 @@ void health_find_warnings(const struct view *view, struct cluster_health *health
                 member->name, member->restarts);
         else if (!(health->alive & MEMBER_BIT(i)))
             find_absent(view, i, health);
-        else if (!member->reported && !member->older && (health->hears[view->self] & MEMBER_BIT(i)))
+        else if (!member->reported && (health->hears[view->self] & MEMBER_BIT(i)))
             health_warn(
                 health, "no report", MEMBER_BIT(i),
                 "%s does not report yet: it is connected, and may be starting or catching up\n"
@@ -793,7 +765,7 @@ void health_find_warnings(const struct view *view, struct cluster_health *health
     }
     if (!view->no_space)
         health_find_quota(view, health);
-    find_imports(view, health);
+    health_find_imports(view, health);
     health_find_expiry(view, health);
     health_find_limits(view, health);
     health_find_archive(view, health);

@@ -70,21 +70,19 @@ FAULTS = {
 }
 
 
-def story(alert, has_ids):
-    """Without IDs, as in older releases, a target label tells the clusters apart."""
+def story(alert, faults):
     series = {"synod_era": (1, 1), "synod_cluster_id{ID}": (1, 1), "synod_archive_history": (1, 1), "synod_archive_cluster_id{ID}": (1, 1),
-              **FAULTS[alert]}
+              **faults}
     inputs = []
     for selector, values in series.items():
         name, _, own = selector.rstrip("}").partition("{")
-        for which, value in zip(("well", "sick"), values) if has_ids or own != "ID" else ():
+        for which, value in zip(("well", "sick"), values):
             for member in "12":
-                labels = ['job="db"', f'instance="{which}{member}"', own.replace("ID", f'cluster_id="{which}"'),
-                          "" if has_ids else f'cluster="{which}"']
+                labels = ['job="db"', f'instance="{which}{member}"', own.replace("ID", f'cluster_id="{which}"')]
                 inputs.append({"series": f"{name}{{{','.join(filter(None, labels))}}}",
                                "values": value if isinstance(value, str) else f"{value}+0x90"})
     firing = f'ALERTS{{alertname="{alert}",alertstate="firing"%s}}'
-    sick = " or ".join(firing % f',{label}=~"sick.*"' for label in ("instance", "cluster", "cluster_id"))
+    sick = " or ".join(firing % f',{label}=~"sick.*"' for label in ("instance", "cluster_id"))
     return {"interval": "1m", "input_series": inputs, "promql_expr_test": [
         {"expr": f"group({sick})", "eval_time": "70m", "exp_samples": [{"labels": "{}", "value": 1}]},
         {"expr": f"{firing % ''} unless ({sick})", "eval_time": "70m", "exp_samples": []}]}
@@ -97,7 +95,9 @@ def test(run):
         own = {rule["alert"]: rule["expr"] for group in yaml.safe_load(file.read_text())["groups"]
                for rule in group["rules"] if "alert" in rule}
         rules |= own
-        stories = [story(alert, has_ids) for alert in own for has_ids in (True, False) if has_ids or alert != "SynodArchiveAbsent"]
+        stories = [story(alert, FAULTS[alert]) for alert in own]
+        if "SynodCertificateExpires" in own:  # at a proxy
+            stories.append(story("SynodCertificateExpires", {"synod_tls_certificate_expiry_timestamp_seconds": (99 * 86400, 86400)}))
         path = pathlib.Path(run.folder, "alerts.json")
         path.write_text(json.dumps({"rule_files": [str(file)], "evaluation_interval": "5m", "tests": stories}))
         done = subprocess.run(["promtool", "test", "rules", path], capture_output=True, text=True, timeout=300, check=False)

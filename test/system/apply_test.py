@@ -15,6 +15,7 @@ import time
 import cluster
 import etcd_api as api
 import grpc
+import upgrade_test
 
 USERS = "  app: {readwrite: [app/], read: [shared/]}\n"
 AWAITS_BOOTSTRAP, REQUESTED, AWAITS_ADD, MEMBER, REMOVED = 1, 2, 3, 4, 5
@@ -57,14 +58,14 @@ class Site:
             code, output = self.command("init", self.folder)
             assert code == 0, output
 
-    def start(self, *numbers, more=()):
+    def start(self, *numbers, more=(), server=None):
         for number in numbers:
             settings = self.read(f"m{number}/synod.default").replace("/etc/synod", self.path(f"m{number}"))
             variables = dict(word.split("=", 1) for word in shlex.split(settings, comments=True))
             variables["ETCD_DATA_DIR"] = self.data(number)
             with open(f"{self.data(number)}.log", "ab") as log:
-                self.processes[number] = self.run.spawn(self.run.server, env={**self.run.environment(), **variables, **dict(more)},
-                                                        stdout=log, stderr=log)
+                self.processes[number] = self.run.spawn(server or self.run.server, stdout=log, stderr=log,
+                                                        env={**self.run.environment(), **variables, **dict(more)})
 
     def data(self, number):
         return f"{self.folder}-m{number}"
@@ -515,8 +516,30 @@ def variants(check, run):
          "Not checked: the members' shared settings, health")
 
 
+def upgrade(check, run):
+    """From the last release. Apply names the command that finishes the upgrade, until it has run."""
+    site = Site(run, "upgraded", [1, 2, 3])
+    site.start(1, 2, 3, server=[upgrade_test.release(), "serve"])
+    says(check, "the last release is bootstrapped", site.apply("--bootstrap"), 0)
+    for number in 1, 2, 3:
+        site.kill(number)
+        site.start(number)
+        site.wait_state(MEMBER, number)
+        says(check, f"{number} of 3 are upgraded", site.apply(), 0, "Left for you to do", "synod upgrade finish")
+    left, = json.loads(site.apply("--json")[1])["next"]
+    env = {**run.environment(), "PATH": f"{os.path.dirname(run.binary)}:{os.environ['PATH']}"}
+    command = re.search("`(.*)`", left)[1]
+    cluster.wait_until(f"{command} succeeds",
+                       lambda: subprocess.run(["sh", "-c", command], env=env, timeout=60, check=False).returncode == 0)
+    check.equal("nothing is left afterwards", json.loads(site.apply("--json")[1])["next"], [])
+
+
 def test(run):
     check = cluster.Checks()
+    if run.arguments.upgrade:
+        upgrade(check, run)
+        check.finish()
+        return
     site = Site(run, "prod", [1, 2, 3])
     for part in (bootstrap, users, roles, drift, resize, disasters, restored_root, expired):
         began = time.monotonic()
@@ -527,4 +550,6 @@ def test(run):
 
 
 if __name__ == "__main__":
-    cluster.main(test, cluster.parser(__doc__).parse_args())
+    parser = cluster.parser(__doc__)
+    parser.add_argument("--upgrade", action="store_true", help="instead, upgrade a cluster of the last release")
+    cluster.main(test, parser.parse_args())

@@ -519,7 +519,7 @@ class Scenario:
 
     def upgrade(self):
         run, everywhere = self.site.run, [*THREE, ARCHIVER]
-        old = os.path.abspath(run.arguments.old or upgrade_test.release(upgrade_test.RELEASE))
+        old = os.path.abspath(run.arguments.old or upgrade_test.release())
         self.site.boot(everywhere)
         self.install_program(old)
         printed = self.site.do(f"'{old}' init prod m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3 --archive /var/lib/synod-archive")

@@ -528,6 +528,10 @@ def upgrade(release, check):
     release.sh(f"{TEST}; helm rollback synod --wait --wait-for-jobs")
     check.equal("the rollback brings the old one back", versions(), {OLD_IMAGE})
     release.holds("roll back")
+    notes = release.sh("helm upgrade synod ../package/synod-*.tgz --reuse-values --wait --wait-for-jobs")
+    versions()
+    finished = release.sh(re.search(r"(?m)^    kubectl .*\|\n.*upgrade finish.*", notes)[0])
+    check("the command in the notes finishes the upgrade", "is finished" in finished, finished)
 
 
 PARTS = {part.__name__: part for part in (resize, everyday, disaster, template, outage, guards, first_install, lost_namespace, secrets,
@@ -539,7 +543,7 @@ def test(run):
     kubelet.check_machine()
     run.arguments.helm = os.path.abspath(run.arguments.helm or kubelet.helm())
     parts = run.arguments.part or PARTS
-    with kubelet.node(run, IMAGE, {OLD_IMAGE: upgrade_test.release(upgrade_test.RELEASE)} if "upgrade" in parts else {}) as variables:
+    with kubelet.node(run, IMAGE, {OLD_IMAGE: upgrade_test.release()} if "upgrade" in parts else {}) as variables:
         for name in parts:
             cluster.say(name)
             release = Release(run, check, variables, name.replace("_", "-"))

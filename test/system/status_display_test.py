@@ -34,7 +34,7 @@ class Display:
     def await_kinds(self, wanted):
         def document():
             found = json.loads(self.synod("status", "--json")[1])
-            kinds = {each["kind"] for each in found["verdict"]["findings"] + found.get("notices", [])}
+            kinds = {each["kind"] for each in found["verdict"]["findings"] + found["notices"]}
             return found if (kinds >= set(wanted) if wanted else not kinds) else None
         return cluster.wait_until(f"the status has {wanted}", document, 90, 0.3)
 
@@ -42,7 +42,7 @@ class Display:
         document = self.await_kinds(kinds)
         got, text = self.synod("status")
         lines = text.splitlines()
-        labels = [line["label"] for line in document.get("summary", [])]
+        labels = [line["label"] for line in document["summary"]]
         self.check(f"{name}: exit code {code}, in 80 columns", got == code and max(map(len, lines)) <= 80, text)
         self.check(f"{name}: the summary is shown", all(f"\n{label}: " in text for label in labels) and (kinds or len(lines) < 24), text)
         with open(f"{self.run.folder}/{name}.txt", "w", encoding="utf-8") as file:
@@ -146,10 +146,6 @@ class Display:
             self.check.equal("every gauge warns", self.browser.evaluate("document.querySelectorAll('#members .bar.degraded').length"), 3)
         self.made.stop()
 
-    def earlier_release(self):
-        self.made = self.run.cluster(name="earlier", server=[self.run.arguments.old, "serve"]).start()
-        self.check("facts that a release lacks are left out", "Backup" not in self.shows("earlier-release", 0))
-
 
 def test(run):
     check = cluster.Checks()
@@ -159,14 +155,10 @@ def test(run):
     if display.browser:
         check.equal("the page threw nothing", display.browser.errors, [])
         display.browser.close()
-        display.browser = None  # an earlier release serves its own page
-    if run.arguments.old:
-        display.earlier_release()
     check.finish()
 
 
 if __name__ == "__main__":
     parser = cluster.parser(__doc__)
     parser.add_argument("--browser", action="store_true")
-    parser.add_argument("--old", help="also show a cluster of this binary, whose release has no summary")
     cluster.main(test, parser.parse_args(sys.argv[1:]))

@@ -3,10 +3,6 @@
 groups:
   - name: synod
     rules:
-      # 1 for each member, with its cluster_id. Older releases have none, so only the target labels `namespace`
-      # and `cluster` tell their clusters apart.
-      - record: synod:member
-        expr: synod_cluster_id or ignoring (cluster_id) synod_era ^ 0
       - alert: SynodMemberDown
         expr: (up{job=~".*synod.*"} or up and max_over_time(synod_era[1d])) == 0
         for: 1m
@@ -24,7 +20,7 @@ groups:
       - alert: SynodDegraded
         expr: >-
           min by (job, namespace, cluster, cluster_id) (synod_health
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -33,7 +29,7 @@ groups:
       - alert: SynodNoFailureIsSafe
         expr: >-
           max by (job, namespace, cluster, cluster_id) ((synod_failures_tolerated and ignoring (role) synod_members{role="voter"} > 2)
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 0
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 0
         for: 15m
         labels: {severity: critical}
         annotations:
@@ -42,7 +38,7 @@ groups:
       - alert: SynodNoLeader
         expr: >-
           max by (job, namespace, cluster, cluster_id) (etcd_server_has_leader
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 0
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -51,7 +47,7 @@ groups:
       - alert: SynodLeaderChangesOften
         expr: >-
           max by (job, namespace, cluster, cluster_id) (increase(etcd_server_leader_changes_seen_total[15m])
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) > 4
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) > 4
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -60,9 +56,9 @@ groups:
       - alert: SynodMemberLags
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_slot_chosen offset 1m
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member)
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id)
           - on (job, namespace, cluster, cluster_id) group_right () (synod_slot_applied
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) > 0
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -92,7 +88,7 @@ groups:
       - alert: SynodDiskLow
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_warning{kind="low disk"}
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -115,7 +111,7 @@ groups:
       - alert: SynodQuotaFull
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_alarm{alarm="NOSPACE"}
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 0s
         labels: {severity: critical}
         annotations:
@@ -131,7 +127,7 @@ groups:
       - alert: SynodStatesDiffer
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_members_differing
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) > 0
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) > 0
         for: 0s
         labels: {severity: critical}
         annotations:
@@ -144,14 +140,14 @@ groups:
         annotations:
           summary: "The clocks of {{ $labels.instance }} and member {{ $labels.To }} differ by 1 s or more."
           runbook: doc/operations/runbook.md#a-clock-is-off
-      # The first branch is for members before 0.5.
+      # The first branch is for proxies, which have no notices.
       - alert: SynodCertificateExpires
         expr: >-
           ((synod_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 30
           unless on (job, namespace, cluster, instance) synod_notice)
           or max by (job, namespace, cluster, cluster_id) (
           (synod_warning{kind="certificate expiring"} == 1 or synod_notice{kind="certificate expiring"})
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -160,7 +156,7 @@ groups:
       - alert: SynodCertificateExpired
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_warning{kind="certificate expired"}
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 0s
         labels: {severity: critical}
         annotations:
@@ -169,7 +165,7 @@ groups:
       - alert: SynodCertificateFilesInvalid
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_warning{kind="certificate files"}
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -178,7 +174,7 @@ groups:
       - alert: SynodQuotaFillsSoon
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_notice{kind="quota forecast"}
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -187,7 +183,7 @@ groups:
       - alert: SynodLimitReached
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_warning{kind="limit"}
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -196,7 +192,7 @@ groups:
       - alert: SynodArchiveBehind
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_warning{kind="archive behind"}
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -205,7 +201,7 @@ groups:
       - alert: SynodArchiveRetentionStalled
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_warning{kind="archive retention"}
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -214,7 +210,7 @@ groups:
       - alert: SynodArchiveOverdue
         expr: >-
           max by (job, namespace, cluster, cluster_id) ((synod_warning{kind="archive overdue"} + synod_notice{kind="archive overdue"})
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) == 1
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) == 1
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -230,7 +226,7 @@ groups:
       - alert: SynodQueueOld
         expr: >-
           min by (job, namespace, cluster, cluster_id, stream, group) (synod_group_oldest_seconds
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) > 900
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -239,7 +235,7 @@ groups:
       - alert: SynodDeadLetters
         expr: >-
           max by (job, namespace, cluster, cluster_id, stream, group) (synod_group_dead
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) > 0
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -248,7 +244,7 @@ groups:
       - alert: SynodConsulLocksWithoutExpiry
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_consul_locks_without_expiry
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) > 0
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -257,7 +253,7 @@ groups:
       - alert: SynodMoveUnfinished
         expr: >-
           max by (job, namespace, cluster, cluster_id) (synod_shard_prefixes{state="receiving"}
-          * on (job, namespace, cluster, instance) group_left (cluster_id) synod:member) > 0
+          * on (job, namespace, cluster, instance) group_left (cluster_id) synod_cluster_id) > 0
         for: 1h
         labels: {severity: warning}
         annotations:

@@ -259,7 +259,6 @@ spec:
         {{- end }}
   volumes:
     {{- if .stamp }}
-    # A file instead of a flag, which an earlier release's image would reject.
     - name: next-stamp
       downwardAPI:
         items: [{path: next-stamp, fieldRef: {fieldPath: "metadata.annotations['synod/next-stamp']"}}]

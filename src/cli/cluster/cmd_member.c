@@ -126,7 +126,7 @@ static enum exit_code member_list(struct session *session)
     survey_take(&survey, session);
     request.linearizable = survey.best == NULL || survey.listed_serves;
     enum exit_code code = EXIT_CODE_UNREACHABLE;
-    if (survey.best != NULL || survey.older)
+    if (survey.best != NULL || survey.is_etcd)
         code = session_call(session, &rpc_member_list, &request.base);
     else
         survey_print(&survey, stderr);

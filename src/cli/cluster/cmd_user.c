@@ -103,8 +103,7 @@ static const struct options_spec user_spec = {
         "\n"
         "A client of Consul's API authenticates as a user with one of the user's tokens. token "
         "add\n"
-        "prints the new secret once; the cluster stores only its hash. The first token raises the\n"
-        "cluster version to 5, which rules out a rollback to release 0.3.0.\n"
+        "prints the new secret once; the cluster stores only its hash.\n"
         "Deleting a user deletes its tokens, and changing its password does "
         "not.\n" SESSION_EXIT_HELP,
     .examples = "  synod user add root\n"

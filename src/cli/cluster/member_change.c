@@ -40,8 +40,8 @@ struct change {
     struct survey survey; /* without a status if the cluster is etcd */
 };
 
-/* Sends a request of etcd's Cluster service. etcd and older members would ignore its era, so a
- * request with one goes to the method of the same name in synod.Cluster, which they lack. */
+/* Sends a request of etcd's Cluster service. etcd would ignore its era, so a
+ * request with one goes to the method of the same name in synod.Cluster, which etcd lacks. */
 static enum exit_code send_change(const struct change *change, const struct rpc_method *method,
                                   const ProtobufCMessage *request)
 {
@@ -52,8 +52,7 @@ static enum exit_code send_change(const struct change *change, const struct rpc_
     snprintf(path, sizeof path, "/synod.Cluster%s", strrchr(method->path, '/'));
     enum exit_code code = session_call(change->session, &guarded, request);
     if (change->session->rpc.status.code == GRPC_UNIMPLEMENTED)
-        fputs("Nothing was changed, because this endpoint cannot check --era. Use a member that "
-              "runs\nSynod 0.5 or later, or omit the flag.\n",
+        fputs("Nothing was changed, because this endpoint cannot check --era. Omit the flag.\n",
               stderr);
     return code;
 }
@@ -89,7 +88,7 @@ static void print_json(struct change *change, uint64_t id, const struct membersh
                        const struct serve_command *command)
 {
     const json_t *health = json_object_get(status_after(change, after), "verdict");
-    bool etcd = change->survey.best == NULL && change->survey.older;
+    bool etcd = change->survey.best == NULL && change->survey.is_etcd;
     struct json json = json_begin();
     json_id(&json, "id", id);
     json_members(&json, "members", after, NULL);

@@ -154,7 +154,7 @@ check_folder() {
 aliases() { sed -n 's/^# load-balancer: //p' "$1" 2>/dev/null | tr ' ' '\n'; }
 certificates() { tr -d '\r\n' <"$1" | grep -o 'BEGIN CERTIFICATE-----[^-]*'; }
 
-# The record of synod apply cannot show what was installed by hand, or by release 0.6.
+# The record of synod apply cannot show what was installed by hand.
 check_not_stale() {
     stale="so nothing was changed. Another operator may have installed them: update your checkout and its secrets. To"
     stale="$stale overwrite them, add --overwrite to synod apply"
@@ -369,10 +369,6 @@ ask() (
         case $url in https:*) set -- "$@" --insecure-skip-tls-verify ${demands:+--cert "$certificate" --key "$private"} ;; esac
         status=0
         answer=$(without_variables "$program" "$@" 2>&1) || status=$?
-        if [ "$status" = 2 ]; then # 0.5 lacks the flag, but during a rollback the running program has it
-            status=0
-            answer=$(without_variables as_synod "/proc/$(main_pid)/exe" "$@" 2>&1) || status=$?
-        fi
         [ "$status" -gt 1 ] || { printf %s "$answer" && return "$status"; }
     done
     return 4
@@ -407,7 +403,7 @@ check_may_stop() {
     elif [ -n "$known_stamps" ]; then
         postpone 4 "it does not say whether the cluster can spare it. synod apply asks the cluster instead"
     else
-        postpone 4 "it does not say whether the cluster can spare it, as with release 0.5. $installed. Run" \
+        postpone 4 "it does not say whether the cluster can spare it. $installed. Run" \
             "'synod apply DIR --ssh', which asks the cluster. Or check that 'synod status' allows a failure, and add --force"
     fi
 }
@@ -571,7 +567,7 @@ restore_into() {
         ${engine:+--engine "$engine"} ${compression:+--value-compression "$compression"} 2>&1) && return 0
     rm -rf "$1"
     say "$said" >&2
-    fail "the restore failed, and $data was not changed. It needs a program newer than 0.5, and space beside the old data"
+    fail "the restore failed, and $data was not changed. It needs space beside the old data"
 }
 
 entries() {
@@ -580,8 +576,6 @@ entries() {
 }
 
 check_restore() {
-    "$program" help snapshot | grep -q -e --root-password-hash-file ||
-        fail "$program is too old to restore with this script; install the current package first"
     [ ! -e "$old_data/identity" ] || [ -z "$(token "$settings")" ] || [ "$(token "$settings")" = "$(token "$wanted")" ] ||
         fail "this host has the data of a cluster with another token. If it is the right host, stop $unit, and move the" \
             "contents of $old_data away"

@@ -8,9 +8,7 @@ const Synod__V1__LimitsResponse *limits_of(const struct roster_member *member)
 
 const char *limits_error(const struct roster_member *member)
 {
-    return member->rpc->status.code == GRPC_UNIMPLEMENTED
-               ? "it runs an older release, which has no limits; upgrade it"
-               : member->rpc->status.message;
+    return member->rpc->status.message;
 }
 
 static enum exit_code explain_rejection(const struct grpc_status *status)
@@ -43,7 +41,7 @@ enum exit_code limits_open(struct limits *limits, const struct rpc_method *metho
         return code;
     }
     if (roster->document == NULL) {
-        fputs("synod limit: the endpoint runs etcd or an older release of Synod\n", stderr);
+        fputs("synod limit: the endpoint runs etcd, not Synod\n", stderr);
         return EXIT_CODE_FAILED;
     }
     roster_call(roster, ROSTER_ALL, method, request, session->synod->timeout_ms);

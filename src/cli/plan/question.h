@@ -46,8 +46,7 @@ struct running_commands {
 /* Takes the load and the clients' sites from the measured cluster, unless they are given or it is
  * idle. */
 void running_load(struct question *q);
-/* The commands that give the measured cluster this layout. False if it has other voters, or
- * if its release does not report its settings. */
+/* The commands that give the measured cluster this layout. False if it has other voters. */
 bool running_commands(const struct question *q, const struct plan_layout *layout,
                       struct running_commands *ret_commands);
 

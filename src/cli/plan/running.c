@@ -137,7 +137,7 @@ bool running_commands(const struct question *q, const struct plan_layout *layout
     struct text text = text_of(quorums, sizeof quorums);
     struct change c = {.q = q, .layout = layout, .commands = ret_commands};
     ret_commands->count = 0;
-    if (json_object_get(q->cluster, "acks") == NULL || !find_members(&c))
+    if (q->cluster == NULL || !find_members(&c))
         return false;
     bool direct = strcmp(field_text(q->cluster, "acks"), "direct") == 0;
     if (direct && !layout->direct_acks)

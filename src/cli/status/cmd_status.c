@@ -42,7 +42,7 @@ static const struct options_spec spec = {
         "serves this information as a web dashboard at its client URL.\n"
         "Exit codes: 0 healthy, 1 degraded, 2 usage error, 3 no quorum or no leader, 4 no\n"
         "member reported a status.\n"
-        "Against etcd and Synod 0.1, --per-endpoint is implied. It exits with 0 if all\n"
+        "Against etcd, --per-endpoint is implied. It exits with 0 if all\n"
         "endpoints respond without errors, 4 if none responds, and 1 otherwise.\n"
         "--may-stop exits with 0 if the member may stop, 1 if not, and 4 without an answer.\n",
     .examples = "  synod status\n"
@@ -90,7 +90,7 @@ static enum exit_code status(struct session *session, const struct options *opti
         if (!per_endpoint)
             survey_take(&survey, session);
         shards_survey(&survey, session);
-        if (per_endpoint || (survey.best == NULL && survey.older))
+        if (per_endpoint || (survey.best == NULL && survey.is_etcd))
             code = endpoints_status(session, options_bool(options, "cluster"), live);
         else
             code = print_health(&survey, session->json, live);

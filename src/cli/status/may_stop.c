@@ -5,43 +5,16 @@
 #include "net/http/client.h"
 
 #define DOCUMENT_MAX ((size_t)1 << 20)
-#define ELECTION_MS 5000 /* as the monitor allows with the default election timeout */
 
 static const json_t *own_entry(const json_t *document)
 {
     return status_member(document, field_id(document, "member"));
 }
 
-static bool is_electing(const json_t *document)
-{
-    const char *headline = field_text(json_object_get(document, "verdict"), "text");
-    const json_t *history = json_object_get(document, "history");
-    bool led = false;
-    for (size_t i = 0; i < json_array_size(history); i++) {
-        const json_t *sample = json_array_get(history, i);
-        led |= json_integer_value(json_array_get(sample, 0)) < ELECTION_MS &&
-               json_integer_value(json_array_get(sample, 3)) != 0;
-    }
-    return led && bytes_begin(bytes_text(headline), bytes_text("No leader"));
-}
-
-/* Release 0.5 does not say which members are needed, so in a degraded cluster all voters are. */
-static bool may_stop_by_margin(const json_t *document)
-{
-    const json_t *verdict = json_object_get(document, "verdict");
-    const char *role = field_text(json_object_get(own_entry(document), "report"), "role");
-    if (strcmp(role, "learner") == 0 || strcmp(role, "installing") == 0 ||
-        strcmp(role, "diverged") == 0 || json_array_size(json_object_get(document, "members")) <= 2)
-        return true;
-    if (strcmp(field_text(verdict, "health"), "degraded") == 0)
-        return field_number(verdict, "failures_tolerated") > 0;
-    return !is_electing(document);
-}
-
 bool may_stop(const json_t *document)
 {
-    const json_t *answer = json_object_get(own_entry(document), "may_stop");
-    return answer != NULL ? json_is_true(answer) : may_stop_by_margin(document);
+    const json_t *entry = own_entry(document);
+    return entry == NULL || json_is_true(json_object_get(entry, "may_stop"));
 }
 
 const json_t *status_member_named(const json_t *document, const char *name)
@@ -55,13 +28,7 @@ const json_t *status_member_named(const json_t *document, const char *name)
 
 bool may_stop_other(const json_t *document, const char *name)
 {
-    const json_t *entry = status_member_named(document, name);
-    const json_t *answer = json_object_get(entry, "may_stop");
-    if (entry == NULL || answer != NULL)
-        return json_is_true(answer);
-    return !json_is_true(json_object_get(entry, "alive")) ||
-           json_array_size(json_object_get(document, "members")) <= 2 ||
-           field_number(json_object_get(document, "verdict"), "failures_tolerated") > 0;
+    return json_is_true(json_object_get(status_member_named(document, name), "may_stop"));
 }
 
 /* NULL after a message. */
@@ -75,7 +42,7 @@ static json_t *fetch(struct session *session)
         return NULL;
     }
     const struct http_client_request request = {.method = bytes_text("GET"),
-                                                .target = bytes_text("/status.json?history")};
+                                                .target = bytes_text("/status.json")};
     const struct http_reply *reply = http_client_fetch(&client, &request, session->timeout_ms);
     json_t *document = reply->outcome == HTTP_OUTCOME_OK && reply->status == 200
                            ? json_loadb((const char *)reply->body.data, reply->body.size, 0, NULL)

@@ -4,7 +4,8 @@
 
 #include "cli/cli.h"
 
-/* The answer for the member that wrote this /status.json, which should include `history`. */
+/* The answer for the member that wrote this /status.json. It may stop if it has not joined
+ * yet, or was removed. */
 bool may_stop(const json_t *document);
 /* The answer for another member. False if the document, which may be NULL, does not have it. */
 bool may_stop_other(const json_t *document, const char *name);

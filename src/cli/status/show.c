@@ -147,11 +147,10 @@ static void print_members(const json_t *members, const json_t *answers, FILE *ou
     fputc('\n', out);
 }
 
-/* Members before 0.4 do not report it. */
 static void print_cluster_version(const json_t *document, FILE *out)
 {
     char line[160];
-    if (json_object_get(document, "cluster_version") == NULL)
+    if (document == NULL)
         return;
     snprintf(line, sizeof line, "Cluster version: %.0f (oldest release that can run: %s)",
              figure(document, "cluster_version"), field_text(document, "oldest_release"));
@@ -178,7 +177,7 @@ static void print_compression(const json_t *members, FILE *out)
                 format_size((uint64_t)stored).text, logical / stored);
 }
 
-/* The members word these lines. Earlier releases send none. */
+/* The members word these lines. */
 static void print_summary(const json_t *summary, FILE *out)
 {
     for (size_t i = 0; i < json_array_size(summary); i++) {

@@ -10,8 +10,6 @@ void stores_note(json_t *round, const char *endpoint, const json_t *document)
 {
     const char *id = field_text(document, "member");
     const char *process = field_text(document, "process");
-    if (process[0] == '\0') /* a release before 0.5 */
-        process = status_client_url(document, field_id(document, "member"));
     if (json_object_get(round, id) == NULL)
         json_object_set_new(round, id, json_object());
     json_object_set_new(json_object_get(round, id), process, json_string(endpoint));

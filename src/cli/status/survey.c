@@ -97,8 +97,8 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
                                json_is_object(json_object_get(survey->best, "shards"));
     }
     if (rpc->status.code == GRPC_UNIMPLEMENTED) {
-        survey->older = true;
-        problem = "it runs etcd or an older version of Synod";
+        survey->is_etcd = true;
+        problem = "it runs etcd, not Synod";
     }
     if (problem != NULL) {
         json_object_set_new(survey->unanswered, endpoint, json_string(problem));
@@ -205,7 +205,7 @@ void survey_take_at(struct survey *survey, struct session *session,
         stores_report_unlisted(survey);
 }
 
-/* The best answer may come from a member that lags, or whose release does not report this. */
+/* The best answer may come from a member that lags. */
 static void take_cluster_version(json_t *best, const json_t *answer)
 {
     if (field_number(answer, "cluster_version") <= field_number(best, "cluster_version"))

@@ -18,7 +18,7 @@ struct survey {
     json_t *split[2];   /* answers from two separate clusters; NULL: there are none */
     json_t *round;      /* the processes that have answered: see stores_note */
     bool listed_serves; /* a listed endpoint has a quorum */
-    bool older;         /* an endpoint lacks the Health method */
+    bool is_etcd;       /* an endpoint lacks the Health method */
     bool other_shard;   /* another cluster has answered, and one of the two took part in a split */
     char query[96];
     /* Set by shards_survey. */

@@ -58,8 +58,8 @@ static enum exit_code explain(const struct session *session, const struct grpc_s
         fprintf(stderr, "synod top: authentication is enabled, and only a user with the root role "
                         "may see clients and keys; add --user root\n");
     else if (status->code == GRPC_UNIMPLEMENTED)
-        fprintf(stderr, "synod top: this endpoint is a proxy, or runs an older version of Synod or "
-                        "etcd; choose an upgraded member with --endpoints\n");
+        fprintf(stderr, "synod top: this endpoint is a proxy, or runs etcd; choose a member of a "
+                        "Synod cluster with --endpoints\n");
     else
         session_print_error(session, status);
     return session_exit_code(status);

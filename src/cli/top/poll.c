@@ -68,11 +68,11 @@ static void add_member(struct top_poll *poll, const char *name, const ProtobufCM
                        const struct grpc_status *status)
 {
     bool silent = status->code == GRPC_OK || status->code == GRPC_DEADLINE_EXCEEDED;
-    poll->members[poll->members_count++] = (struct top_member){
-        name, (const void *)load,
-        status->code == GRPC_UNIMPLEMENTED ? "it runs an older version of Synod, or etcd"
-        : silent                           ? "it does not answer"
-                                           : status->message};
+    poll->members[poll->members_count++] =
+        (struct top_member){name, (const void *)load,
+                            status->code == GRPC_UNIMPLEMENTED ? "it is a proxy, or runs etcd"
+                            : silent                           ? "it does not answer"
+                                                               : status->message};
     poll->answers += load != NULL;
     poll->refusal = top_is_refusal(status) ? status : poll->refusal;
 }

@@ -4,23 +4,18 @@
 
 #include <string.h>
 
-/* In the format of a release that names its process, or of one that does not. */
-static json_t *answer(const char *process, bool older)
+static json_t *answer(const char *process)
 {
-    json_t *document =
-        json_pack("{ss s[{ss ss}] s{ss s[]}}", "member", "a1", "members", "id", "a1", "client_url",
-                  older ? process : "", "verdict", "health", "healthy", "findings");
-    if (!older)
-        json_object_set_new(document, "process", json_string(process));
-    return document;
+    return json_pack("{ss ss s[{ss}] s{ss s[]}}", "member", "a1", "process", process, "members",
+                     "id", "a1", "verdict", "health", "healthy", "findings");
 }
 
 /* Each letter is the process that answers at one endpoint. */
-static json_t *round_of(const char *processes, bool older)
+static json_t *round_of(const char *processes)
 {
     json_t *round = json_object();
     for (const char *at = processes; *at != '\0'; at++) {
-        json_t *document = answer((char[]){*at, '\0'}, older);
+        json_t *document = answer((char[]){*at, '\0'});
         stores_note(round, at, document);
         json_decref(document);
     }
@@ -40,14 +35,14 @@ static void only_processes_that_run_at_the_same_time_are_separate_stores(void **
         {"xyz", "zxx", "degraded"}, /* three behind a load balancer */
     };
     (void)state;
-    for (size_t i = 0; i < 2 * COUNT_OF(cases); i++) {
-        json_t *first = round_of(cases[i / 2].first, i % 2 != 0);
-        json_t *second = round_of(cases[i / 2].second, i % 2 != 0);
-        json_t *document = answer("x", false);
-        assert_int_equal(stores_suspected(first), strchr(cases[i / 2].first, 'y') != NULL);
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        json_t *first = round_of(cases[i].first);
+        json_t *second = round_of(cases[i].second);
+        json_t *document = answer("x");
+        assert_int_equal(stores_suspected(first), strchr(cases[i].first, 'y') != NULL);
         stores_report(document, first, second);
         assert_string_equal(field_text(json_object_get(document, "verdict"), "health"),
-                            cases[i / 2].health);
+                            cases[i].health);
         json_decref(first);
         json_decref(second);
         json_decref(document);

@@ -9,7 +9,6 @@ struct side {
     struct machine *machine;
     uint64_t fork; /* at this slot it applies an entry that the other does not */
     uint64_t incarnation;
-    bool earlier_version; /* reports only the digest of its history */
     struct comparison comparison;
     struct report report;
     struct replica_contact contact; /* the other side's last report */
@@ -85,8 +84,6 @@ static void send_report(struct side *from, struct side *to)
 {
     struct buffer out = buffer_over(to->contact.report, sizeof to->contact.report);
     (void)sees_difference(from);
-    if (from->earlier_version)
-        from->report.state_digest = from->report.checkpoint_digest = 0;
     report_encode(&out, &from->report);
     to->contact.report_size = out.size;
     to->contact.report_ns++;
@@ -137,11 +134,10 @@ static void a_difference_stays_reported_while_a_member_is_stuck(void **state)
     assert_true(run_round(1, 0));
 }
 
-static void an_earlier_version_that_is_always_ahead_is_compared(void **state)
+static void a_peer_that_is_always_ahead_is_compared(void **state)
 {
     for (int forks = 0; forks < 2; forks++) {
         set_up(state);
-        a.earlier_version = true;
         b.fork = forks ? 5 : NEVER;
         for (int round = 0; round < 3; round++)
             (void)run_round(round == 0 ? 25 : 10, 10);
@@ -196,7 +192,7 @@ int main(void)
         cmocka_unit_test_setup(one_round_is_enough_at_any_rate_and_lag, set_up),
         cmocka_unit_test_setup(a_member_stuck_far_behind_is_compared_at_a_checkpoint, set_up),
         cmocka_unit_test_setup(a_difference_stays_reported_while_a_member_is_stuck, set_up),
-        cmocka_unit_test_setup(an_earlier_version_that_is_always_ahead_is_compared, set_up),
+        cmocka_unit_test_setup(a_peer_that_is_always_ahead_is_compared, set_up),
         cmocka_unit_test_setup(an_empty_directory_ends_the_difference, set_up),
         cmocka_unit_test_setup(a_snapshot_ends_the_difference, set_up),
         cmocka_unit_test_setup(a_value_that_the_log_did_not_write_is_a_difference, set_up),

@@ -1,6 +1,7 @@
 /* The verdict, of views that are made by hand; and the reports that views are made of. */
 #include "monitor/health.h"
 #include "quorum/quorum.h"
+#include "quorum/releases.h"
 #include "replica/request.h"
 #include "test.h"
 
@@ -322,9 +323,6 @@ static void no_member_is_named_while_there_may_be_another_way(void **state)
         ++*doubts[i];
         assert_no_survivor();
     }
-    lose(3, "12");
-    third->era = 0; /* an older release */
-    assert_no_survivor();
     lose(5, "123");
     stop(5);
     assert_no_survivor();
@@ -556,14 +554,18 @@ static void the_judge_finds_its_own_clock_off(void **state)
                         "the clock of m1 is off: it is 5 s behind the others");
 }
 
-static void members_of_an_older_version_count_without_reports(void **state)
+static void a_member_before_the_previous_release_is_told_what_to_install(void **state)
 {
     (void)state;
     begin(3, "majority");
-    view.members[0].report.leader = 2;
-    view.members[1].reported = view.members[2].reported = false;
-    view.members[1].older = view.members[2].older = true;
+    strcpy(view.members[0].report.version, "0.10.0");
+    strcpy(view.members[1].report.version, PREVIOUS_RELEASE);
     assert_string_equal(headline(), "Healthy: one more failure is safe");
+    strcpy(view.members[2].report.version, "0.6.0");
+    assert_non_null(strstr(headline(), "Degraded: m3 runs release 0.6.0"));
+    assert_int_equal(verdict.warnings_count, 1);
+    assert_non_null(strstr(verdict.warnings[0].advice, PREVIOUS_RELEASE));
+    assert_int_equal(verdict.must_run, 0);
 }
 
 static void the_largest_report_fits_and_no_part_of_it_is_taken(void **state)
@@ -622,7 +624,7 @@ int main(void)
         cmocka_unit_test(half_of_the_voters_are_not_told_to_rejoin),
         cmocka_unit_test(advice_to_compact_says_what_is_lost),
         cmocka_unit_test(the_judge_finds_its_own_clock_off),
-        cmocka_unit_test(members_of_an_older_version_count_without_reports),
+        cmocka_unit_test(a_member_before_the_previous_release_is_told_what_to_install),
         cmocka_unit_test(the_largest_report_fits_and_no_part_of_it_is_taken),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -74,7 +74,6 @@ struct copies {
     const char *text;       /* of `history`; NULL: it has no entry */
     uint64_t taken;         /* the highest number of a copy that must be replaced */
     member_set lacking;     /* the listed hosts whose members have another text */
-    bool is_kept;           /* a host or member that keeps a copy has answered */
 };
 
 /* checkout.c */
@@ -125,6 +124,7 @@ struct apply {
     bool auth_enabled;
     uint64_t cluster_id;
     uint32_t era;
+    bool can_roll_back; /* the cluster version is the floor */
     struct access_change *changes;
     size_t changes_count;
     struct lines kept;          /* differences that this run leaves */
@@ -175,6 +175,8 @@ void report_made(struct apply *apply, const char *change);
 void report_why(const struct apply *apply, const char *lead);
 /* Asks at the terminal. */
 bool report_confirmed(void);
+/* Adds the command that finishes an upgrade to `apply->next`, if the cluster still needs it. */
+void report_upgrade(struct apply *apply);
 /* Prints `apply->next`, which the JSON output has already. */
 void report_next(const struct apply *apply);
 /* Prints the end of a run. `result` is the JSON field of that name. */
@@ -239,7 +241,7 @@ bool record_cluster(struct apply *apply);
 bool record_append(struct apply *apply, const char *kind, const char *value);
 /* Records the description's stamp, unless that is there already or no cluster is recorded. */
 bool record_stamp(struct apply *apply);
-/* Has this directory never listed that member? False if it records no members, as after 0.5. */
+/* Has this directory never listed that member? False if it records no members. */
 bool record_lacks_member(struct apply *apply, const char *url);
 /* The values of all lines of this kind, the oldest first. They live as long as the run. */
 struct lines record_lines(struct apply *apply, const char *kind);

@@ -101,7 +101,7 @@ static bool has_known_member(struct apply *apply, const char *peer_url)
     return false;
 }
 
-/* The record lacks what was changed by hand or by release 0.6, so the cluster is compared too. */
+/* The record lacks what was changed by hand, so the cluster is compared too. */
 static void find_unknown(struct apply *apply, struct findings *found)
 {
     const struct plan_view *view = &apply->view;
@@ -284,12 +284,6 @@ enum round checkout_round(struct apply *apply, bool changes, bool records)
     }
     apply->checkout.is_allowed &= read == ROUND_OK; /* another run may have come in between */
     if (!apply->checkout.is_allowed) {
-        if (!apply->copies.is_kept) {
-            lines_add(&apply->round, &apply->unchecked,
-                      "whether this description is the newest, because members up to 0.6 do not "
-                      "record that; with --ssh, their hosts do");
-            return ROUND_OK;
-        }
         if (!changes && !apply->ssh && is_only_comparing(apply))
             return ROUND_OK;
         const char *waits_for = arena_print(&apply->round, "%s", apply->why.data);

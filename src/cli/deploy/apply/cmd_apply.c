@@ -267,6 +267,8 @@ static enum exit_code run(struct options *options)
     else
         code = change(apply, options, gone);
     ssh_close(apply);
+    if (code == EXIT_CODE_OK)
+        report_upgrade(apply);
     if (code == EXIT_CODE_OK && apply->why.size == 0 && (apply->shown || apply->json))
         report_end(apply, apply->dry_run ? "dry run" : "done");
     report_next(apply);

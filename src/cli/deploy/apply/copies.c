@@ -37,7 +37,6 @@ static void consider(struct apply *apply, struct bytes text, const char *keeper,
     struct history found;
     bool parsed = history_parse(text, &apply->round, &found);
     bool own = parsed && strcmp(found.cluster, cluster_of(apply)) == 0;
-    copies->is_kept = true;
     if (text.size > 0 && !parsed)
         print_safely(stderr, "synod apply: warning: ignoring the damaged record of %s\n", keeper);
     if (own && number > newest->number)
@@ -96,11 +95,9 @@ enum round copies_read_members(struct apply *apply)
     struct copies *copies = &apply->copies;
     struct history best = {0};
     struct bytes kept[MEMBERS_MAX] = {{0}};
-    member_set answered = 0;
     member_set keeps = 0;
     for (size_t i = 0; i < apply->view.hosts_count; i++) {
         int code = apply->usable[i] ? exchange(apply, i, "", &kept[i]) : GRPC_UNAVAILABLE;
-        answered |= (member_set)(code == GRPC_OK || code == GRPC_UNIMPLEMENTED) << i;
         keeps |= (member_set)(code == GRPC_OK) << i;
         if (code == GRPC_OK)
             consider(apply, kept[i], apply->view.hosts[i].name, &best);
@@ -109,7 +106,7 @@ enum round copies_read_members(struct apply *apply)
     copies->lacking = 0;
     for (size_t i = 0; copies->text != NULL && i < apply->view.hosts_count; i++)
         copies->lacking |= keeps & (member_set)!bytes_is(kept[i], copies->text) << i;
-    return answered == 0 ? ROUND_WAIT : newer ? ROUND_PROGRESS : ROUND_OK;
+    return keeps == 0 ? ROUND_WAIT : newer ? ROUND_PROGRESS : ROUND_OK;
 }
 
 bool copies_share(struct apply *apply)

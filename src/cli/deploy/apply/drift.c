@@ -166,10 +166,10 @@ static void report_findings(struct survey *survey)
                               arena_print(arena, "%s --renew", init), 0},
         [SILENT] = {&apply->unchecked, "settings and certificates, for lack of an answer", "",
                     CHECK_SETTINGS | CHECK_CERTIFICATES},
-        [NO_STAMP] = {&apply->unchecked,
-                      "settings, because no stamp is reported. That needs a restart "
-                      "with a release after 0.5 and the folder from: ",
-                      ssh, CHECK_SETTINGS},
+        [NO_STAMP] =
+            {&apply->unchecked,
+             "settings, because no stamp is reported. To install the folder, which has one: ", ssh,
+             CHECK_SETTINGS},
         [NO_DATES] = {&apply->unchecked, "certificates, because their dates are not reported", "",
                       CHECK_CERTIFICATES},
         [NO_FOLDER] = {&apply->unchecked,

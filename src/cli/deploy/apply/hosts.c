@@ -49,12 +49,12 @@ static void host_update(struct apply *apply, struct plan_host *host, const struc
     host->client_expires_s = response != NULL ? response->client_certificate_expires_s : 0;
     host->peer_expires_s = response != NULL ? response->peer_certificate_expires_s : 0;
     snprintf(host->stamp, sizeof host->stamp, "%s", response != NULL ? response->stamp : "");
-    host->too_old = rpc->status.code == GRPC_UNIMPLEMENTED;
+    host->other_server = rpc->status.code == GRPC_UNIMPLEMENTED;
     host->bad_certificate = net_cause_is_certificate(rpc->status.cause);
     snprintf(host->detail, sizeof host->detail, "%s",
-             response != NULL ? response->detail
-             : host->too_old  ? "it cannot report its state"
-                              : rpc->status.message);
+             response != NULL     ? response->detail
+             : host->other_server ? "it cannot report its state"
+                                  : rpc->status.message);
 }
 
 /* Without root's token, because another server may have taken over a host's address. */
@@ -109,7 +109,6 @@ bool hosts_answers(struct apply *apply, size_t index)
 json_t *hosts_status(struct apply *apply, size_t index)
 {
     Synod__HealthRequest request = SYNOD__HEALTH_REQUEST__INIT;
-    request.query = "history";
     struct target *target = call_hosts(apply, &rpc_health, &request.base, ASK_TIMEOUT_MS, index, 1);
     json_t *status = status_parse(target->rpc.response);
     targets_free(&apply->session, target, 1);

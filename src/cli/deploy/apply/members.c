@@ -74,6 +74,7 @@ enum round members_read(struct apply *apply)
     if (list == NULL || status == NULL)
         return link_failure(apply, "list its members");
     apply->era = agreement != NULL ? agreement->era : 0;
+    apply->can_roll_back = field_number(status, "cluster_version") == CLUSTER_VERSION_FLOOR;
     apply->cluster_id = list->header != NULL ? list->header->cluster_id : 0;
     view->members_count = min_u64(list->n_members, MEMBERS_MAX);
     for (size_t i = 0; i < view->members_count; i++) {

@@ -90,13 +90,13 @@ static void advise_restore(const struct plan_view *view, struct text *why)
 bool plan_describe_hosts(const struct plan_view *view, struct text *why)
 {
     bool bad_certificate = false;
-    bool too_old = false;
+    bool other_server = false;
     for (size_t i = 0; i < view->hosts_count; i++) {
         const struct plan_host *host = &view->hosts[i];
         text_print(why, "\n  %s%s: %s", host->name,
                    host->state == HOST_SILENT ? " does not answer" : "", plan_host_detail(host));
         bad_certificate |= host->bad_certificate;
-        too_old |= host->too_old;
+        other_server |= host->other_server;
     }
     if (bad_certificate) {
         text_add(why, "\nA host with a certificate error is running. Check this machine's clock, "
@@ -108,11 +108,10 @@ bool plan_describe_hosts(const struct plan_view *view, struct text *why)
             text_add(why,
                      view->chart ? "renew them in their Secrets." : "renew them on the hosts.");
     }
-    if (too_old)
-        text_add(why,
-                 "\nA host that cannot report its state is running a release before 0.5, or "
-                 "another server. Upgrade it, or use `synod member` and `synod user` instead.");
-    return bad_certificate || too_old;
+    if (other_server)
+        text_add(why, "\nA host that cannot report its state runs another server than Synod. "
+                      "Check its address and port.");
+    return bad_certificate || other_server;
 }
 
 static bool clusters_differ(const struct plan_view *view, struct text *why)

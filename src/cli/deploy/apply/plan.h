@@ -29,7 +29,7 @@ struct plan_host {
     bool other_list;           /* its initial members are not the listed hosts */
     bool was_member;           /* earlier in this run, it was a member or reported its removal */
     bool recorded;             /* the directory records that it has been a member */
-    bool too_old;              /* it is silent because it lacks the method, */
+    bool other_server;         /* it is silent because it lacks the method, */
     bool bad_certificate;      /* or because of either side's certificate */
     char detail[400];          /* what it waits for, or why it is silent */
     char stamp[65];            /* of its settings; "": it reports none */

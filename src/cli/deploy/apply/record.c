@@ -168,7 +168,7 @@ bool record_lacks_member(struct apply *apply, const char *url)
     return members.count > 0 && !has_word(&members, url) && !has_word(&initial, url);
 }
 
-/* The request names the initial members, also in a file that release 0.5 wrote. */
+/* The request names the initial members, which may have no line of their own. */
 void record_recall(struct apply *apply)
 {
     struct lines members = record_lines(apply, "member");

@@ -1,6 +1,8 @@
 /* The output of `synod apply`. */
 #include "cli/deploy/apply/apply.h"
 
+#include "quorum/releases.h"
+
 void lines_add(struct arena *arena, struct lines *lines, const char *line)
 {
     lines->of = arena_more(arena, lines->of, lines->count, sizeof *lines->of);
@@ -38,6 +40,24 @@ void report_made(struct apply *apply, const char *change)
     if (!apply->json)
         print_safely(stdout, "done: %s\n", change);
     fflush(stdout);
+}
+
+void report_upgrade(struct apply *apply)
+{
+    const char *command = "`" FINISH_UPGRADE_COMMAND "`";
+    if (!apply->can_roll_back)
+        return;
+    const char *directory = drift_directory(apply);
+    if (directory != NULL)
+        command =
+            arena_print(&apply->arena, "`. %s/root.env && " FINISH_UPGRADE_COMMAND "`", directory);
+    else if (apply->auth_enabled)
+        command = "`" FINISH_UPGRADE_COMMAND " --user root`";
+    lines_add(&apply->arena, &apply->next,
+              arena_print(&apply->arena,
+                          "The cluster can still run " PREVIOUS_RELEASE ". Once all members "
+                          "run " LATEST_VERSION_RELEASE " and you want to keep it, run %s.",
+                          command));
 }
 
 void report_next(const struct apply *apply)

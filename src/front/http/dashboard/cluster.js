@@ -24,7 +24,7 @@ function showVerdict({health, text, findings}, notices = []) {
 
 function quota({store_bytes, logical_bytes, quota_bytes}) {
   const used = Math.floor(100 * store_bytes / quota_bytes);
-  const look = used >= 100 ? "unavailable" : used >= (shown.quota?.warning_percent ?? 70) ? "degraded" : "healthy";
+  const look = used >= 100 ? "unavailable" : used >= shown.quota.warning_percent ? "degraded" : "healthy";
   const logical = logical_bytes > store_bytes ? `; ${size(logical_bytes)} before compression` : "";
   return make("span", {title: `${size(store_bytes)} of ${size(quota_bytes)}${logical}`},
     make("i", {class: `bar ${look}`, style: `--used: ${used}%`}), `${used}%`);
@@ -46,9 +46,9 @@ function showMembers(members) {
     ...Object.entries(columns).map(([title, cell]) => make("td", {"data-title": title}, cell(member) || "–"))]));
 }
 
-// The members word the lines of their summary, and choose the levels. Earlier releases send none.
+// The members word the lines of their summary, and choose the levels.
 function showOutlook(summary) {
-  $("outlook").hidden = !summary.length;
+  $("outlook").hidden = false;
   fill($("topics"), ...summary.map(({label, text, level}) => make("div", {"data-level": level},
     make("dt", {}, label, " ", level == "warning" || level == "notice" ? pill(level == "warning" ? "degraded" : "noticed", level) : ""),
     make("dd", {}, ...withCommands(text)))));
@@ -134,8 +134,8 @@ function showCluster() {
   }).sort((a, b) => a.name.localeCompare(b.name, "en", {numeric: true}));
   const mute = members.filter(member => !answerOf(member)).map(member => member.name);
   const versions = new Set(members.flatMap(member => member.report?.version ?? []));
-  const {cluster_version, oldest_release} = members.map(answerOf).reduce(  // members before 0.4 do not report them
-    (best, answer) => answer?.cluster_version > (best.cluster_version ?? 0) ? answer : best, shown);
+  const {cluster_version, oldest_release} = members.map(answerOf).reduce(  // the shown member may lag
+    (best, answer) => answer?.cluster_version > best.cluster_version ? answer : best, shown);
   fill($("about"), `${shown.engine} · ${shown.quorums} · version ${[...versions].join(", ")}`);
   fill($("source"), `Reported by ${selfOf(shown)?.name ?? shown.member} at ${shownAt.toLocaleTimeString("en-GB")}. `,
     mute.length ? `This browser cannot reach ${mute.join(", ")}.` : "This browser can reach all members.",
@@ -143,8 +143,8 @@ function showCluster() {
   showVerdict(splitVerdict() ?? shown.verdict, shown.notices);
   showMembers(members);
   showMatrix(members);
-  showOutlook([...shown.summary ?? [], ...cluster_version ? [
-    {label: "Cluster version", text: `${cluster_version}; the oldest release that can run is ${oldest_release}`, level: "ok"}] : []]);
+  showOutlook([...shown.summary,
+    {label: "Cluster version", text: `${cluster_version}; the oldest release that can run is ${oldest_release}`, level: "ok"}]);
   showShards(shown.shards);
   showConsul(shown.consul);
   showActions(members);

@@ -22,7 +22,7 @@ async function askLoad(member, own) {
     {method: "POST", body: "{}", headers: token ? {Authorization: token} : {}, signal: AbortSignal.timeout(PATIENCE_MS)}).catch(({name}) => {
     throw Error(name == "TimeoutError" || member == own || !member.alive ? "it does not answer"
       : originOf(own, own.client_url) != location.origin ? `it accepts this page only at ${own.client_url}`
-      : "it runs an older version of Synod, or this browser cannot connect to it");
+      : "this browser cannot connect to it");
   });
   const answer = await response.json();
   if (response.status == 401 || answer.message?.includes("user name is empty")) admit("login", token ? "Your session has expired." : "");

@@ -52,8 +52,7 @@ function learnSources() {
 }
 
 async function survey() {
-  const bestSource = () => answering().sort((a, b) => b.answer.verdict.weight - a.answer.verdict.weight ||
-    !!b.answer.summary - !!a.answer.summary)[0];  // a release with `summary` has checked more
+  const bestSource = () => answering().sort((a, b) => b.answer.verdict.weight - a.answer.verdict.weight)[0];
   await Promise.all([...sources.values()].map(source => ask(source)));
   const first = !shown;
   // A member that no peer can reach may still answer this browser. Report that to the member whose status is shown.
