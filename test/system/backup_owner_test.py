@@ -125,6 +125,8 @@ def no_quorum(run, check):
     folder = pathlib.Path(run.folder, "saves")
     folder.mkdir()
     good = folder / "latest.db"
+    for value in b"first", b"second":  # so that its own log shows that it had caught up
+        put(stale, value)
     stale.stop()
     made.leader()
     put(newer, b"in the good file")

@@ -25,7 +25,7 @@ static int list_own(const char *directory, uint64_t lineage, struct dirent ***re
     for (int i = 0; i < all; i++) {
         struct dirent *entry = (*ret_entries)[i];
         snprintf(path, sizeof path, "%s/%s", directory, entry->d_name);
-        if (lineage != 0 && origin_of(path).lineage == lineage)
+        if (origin_of(path).lineage == lineage)
             (*ret_entries)[count++] = entry;
         else
             free(entry);
@@ -57,15 +57,22 @@ static bool is_ahead_of(const char *path, uint64_t slot, int64_t revision)
     return ahead;
 }
 
-/* Names are timestamps, so they sort
- * oldest first. A later name means that the clock is wrong, or was. Such a file may be the most
- * recent good backup or a stale one, so it is neither deleted nor counted. */
+/* Names are timestamps, so they sort oldest first. A later name means that the clock is wrong, or
+ * was. Such a file may be the most recent good backup or a stale one, so it is neither deleted nor
+ * counted. */
 void series_prune(const char *directory, const char *name, int64_t keep, int64_t revision)
 {
     struct dirent **entries = NULL;
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s/%s", directory, name);
     const struct origin newest = origin_of(path);
+    if (newest.lineage == 0) {
+        fputs("warning: --keep deletes nothing, because this server does not say which cluster a "
+              "backup belongs to. Only Synod 0.8 and later do; until then, delete old backups "
+              "yourself\n",
+              stderr);
+        return;
+    }
     int count = list_own(directory, newest.lineage, &entries);
     int dated = count;
     while (dated > 0 && strncmp(entries[dated - 1]->d_name, name, STEM_SIZE) > 0)
