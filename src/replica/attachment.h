@@ -48,8 +48,6 @@ uint64_t replica_service_time(const struct replica *replica);
 uint64_t replica_service_wake(const struct replica *replica, uint64_t service_ns);
 /* Why this member cannot serve requests now; OK if it can. */
 enum status replica_serving(const struct replica *replica);
-/* True once it has caught up with a leader for the first time. */
-bool replica_ready(const struct replica *replica);
 /* When this member will have had no leader for `patience_ns`; TIME_NEVER if it has one. */
 uint64_t replica_cut_off_at(const struct replica *replica, uint64_t patience_ns);
 /* A rate limit: true if `*next_ns` has come, which then moves to `now + pause_ns`. */

@@ -38,8 +38,3 @@ uint64_t replica_request_timeout(const struct replica *r)
 {
     return r->request_timeout_ns;
 }
-
-bool replica_ready(const struct replica *r)
-{
-    return r->ready;
-}

@@ -261,6 +261,8 @@ static enum status queue_add(struct replica *r, struct request *const *requests,
     struct queued_write *write = queues_add(
         &p->queues, sender, bytes_from(buffer_bytes(&p->open), before), summary, replica_now(r));
     p->open.size = before;
+    if (version_is_below_floor(r))
+        p->held_ns = write->arrived_ns;
     for (uint32_t i = 0; i < summary->count; i++)
         hold_request(r, &write->requests, requests[i], i);
     return STATUS_OK;
@@ -275,7 +277,6 @@ static uint32_t open_fill(struct replica *r, uint32_t most)
     uint32_t moved = 0;
     if (version_is_below_floor(r))
         return 0;
-    p->held = false;
     p->overtaken = 0;
     for (; moved < most && !queues_idle(&p->queues); moved++) {
         struct queued_write *write = queues_next(&p->queues);
@@ -305,13 +306,23 @@ static bool bypasses_queues(const struct proposals *p, struct sender sender,
            (count == 1 && command_type(commands->kind)->renews && p->overtaken < p->closes_at / 2);
 }
 
+/* Every write waits while the cluster version is below the floor, and then behind those that did.
+ */
+static bool is_held(const struct replica *r)
+{
+    const struct proposals *p = &r->proposals;
+    if (version_is_below_floor(r))
+        return true;
+    const struct queued_write *oldest = list_first(&p->queues.by_age, struct queued_write, by_age);
+    return oldest != NULL && oldest->arrived_ns <= p->held_ns;
+}
+
 enum status proposals_add(struct replica *r, struct request *const *requests,
                           const struct command *commands, uint32_t count, bool large)
 {
     struct proposals *p = &r->proposals;
     struct write_summary summary = summarize(r, commands, count, large);
-    p->held |= version_is_below_floor(r);
-    if (p->held)
+    if (is_held(r))
         return queue_add(r, requests, commands, &summary);
     /* With a ninth batch closed, the open one is kept for the writes that bypass the queues. */
     uint32_t closed = p->batches_count - p->extra_count;

@@ -53,7 +53,7 @@ struct proposals {
     uint64_t forwarded_bytes;
     uint16_t origin_last; /* of the batch that this member has last proposed */
     struct write_queues queues;
-    bool held; /* they have writes from below the floor, which no later write may overtake */
+    uint64_t held_ns;   /* when the last write arrived below the floor */
     uint64_t overtaken; /* bytes of clients' renewals since the queues were last served */
 };
 

@@ -65,13 +65,32 @@ static uint16_t first_version(const struct replica *r, bool is_lessor)
     return is_lessor ? r->config.cluster_version : 0;
 }
 
+/* A reconfiguration begins with an election. With custom quorums, that may need more members than
+ * the writes that are going on. */
+static bool could_elect(struct replica *r, uint64_t now)
+{
+    const struct configuration *configuration = &machine_era(r->machine)->configuration;
+    if (r->config.alone || configuration_by_majority(configuration))
+        return true;
+    member_set up = voters_healthy(r, configuration);
+    if (quorum_suffices(&configuration->quorums, up))
+        return true;
+    if (time_for(&r->version->warn_ns, now, WARN_INTERVAL_NS))
+        members_log(r, LOG_WARN,
+                    "this member takes no writes until the cluster version has risen, which needs "
+                    "enough voters for an election: start the members that are down",
+                    configuration_voters(configuration) & ~up);
+    return false;
+}
+
 void version_tick(struct replica *r, uint64_t now, bool is_lessor)
 {
     if (!version_is_below_floor(r) || members_outside(r) || replica_proposer(r) == NODE_NONE)
         return;
     struct era next = *machine_era(r->machine);
     next.cluster_version = first_version(r, is_lessor);
-    if (next.cluster_version != 0 && time_for(&r->version->raise_ns, now, r->request_timeout_ns))
+    if (next.cluster_version != 0 && could_elect(r, now) &&
+        time_for(&r->version->raise_ns, now, r->request_timeout_ns))
         reconfigure_propose(r, &next);
 }
 

@@ -165,6 +165,39 @@ static void a_new_cluster_with_an_older_member_stays_at_the_floor(void **state)
     }
 }
 
+/* As a release before this one leaves it. No entry that a test submits depends on the version. */
+static void lower_version(struct cluster *c, uint32_t member)
+{
+    struct replica *r = cluster_replica(c, member);
+    r->era.cluster_version = ((struct era *)machine_era(r->machine))->cluster_version = OLD - 1;
+}
+
+/* Two of five members can accept, but the election after a reconfiguration needs four. */
+static void the_raise_to_the_floor_waits_for_a_quorum_that_can_elect(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(6, 5);
+    uint32_t leader = (uint32_t)cluster_run_until_leader(c, 10 * SEC);
+    cluster_run(c, SEC);
+    cluster_change_to(c, leader, &(struct replica_change){.engine = "", .quorums = "q1=4 q2=2"});
+    cluster_run(c, 3 * SEC);
+    uint32_t number = cluster_era(c, leader)->number;
+    cluster_allow_fork(c);
+    cluster_crash(c, (leader + 1) % 5, false);
+    cluster_crash(c, (leader + 2) % 5, false);
+    cluster_run(c, 3 * SEC);
+    for (uint32_t i = 3; i <= 5; i++)
+        lower_version(c, (leader + i) % 5);
+    cluster_run(c, 10 * SEC);
+    assert_int_equal(cluster_era(c, leader)->number, number);
+    assert_int_equal(cluster_replica(c, leader)->role, ROLE_LEADER);
+    cluster_restart(c, (leader + 1) % 5);
+    cluster_run(c, 5 * SEC);
+    assert_int_equal(cluster_era(c, leader)->number, number + 1);
+    assert_int_equal(cluster_era(c, leader)->cluster_version, OLD);
+    cluster_free(c);
+}
+
 /* Its own state is that of a new cluster, until it has caught up. */
 static void a_member_with_an_empty_disk_finishes_no_upgrade(void **state)
 {
@@ -250,6 +283,7 @@ int main(void)
         cmocka_unit_test(a_new_cluster_has_the_newest_version_before_its_first_write),
         cmocka_unit_test(a_new_cluster_does_not_wait_for_an_absent_voter),
         cmocka_unit_test(a_new_cluster_with_an_older_member_stays_at_the_floor),
+        cmocka_unit_test(the_raise_to_the_floor_waits_for_a_quorum_that_can_elect),
         cmocka_unit_test(a_member_with_an_empty_disk_finishes_no_upgrade),
         cmocka_unit_test(a_recovered_cluster_has_the_newest_version),
         cmocka_unit_test(who_knows_too_little_ends_where_the_log_says_so),
