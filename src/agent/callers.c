@@ -246,17 +246,6 @@ static void on_dns_answer(void *owner, const struct answer *answer)
     struct dns_pending *pending = owner;
     struct agent *agent = answer->agent;
     agent->dns_queries--;
-    if (answer->status == 200 && agent->config.dns_only_passing &&
-        !http_reply_field(answer->reply, DNS_PASSING_HEADER, &(struct bytes){0})) {
-        if (agent_now() >= agent->dns_warning_ms) {
-            agent->dns_warning_ms = agent_now() + DNS_WARNING_MS;
-            agent_log(agent, LOG_ERROR,
-                      "DNS fails because the member is too old for a setting; upgrade it",
-                      "setting", "dns_config.only_passing");
-        }
-        reply_without_records(agent, answer->message->body, pending, ns_r_servfail);
-        return;
-    }
     if (answer->status == 403 && agent_now() >= agent->dns_warning_ms) {
         agent->dns_warning_ms = agent_now() + DNS_WARNING_MS;
         agent_log(

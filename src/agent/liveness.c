@@ -233,7 +233,7 @@ static void on_error(struct upstream *upstream, const struct http_client *client
                        upstream->address.tls ? "https" : "http");
     } else if (reply->status == 404 || reply->status == 200) {
         text_add(&reason, "this server does not support agents; join a Synod member at the port of "
-                          "its --listen-consul-urls, and upgrade it if it is older than the agent");
+                          "its --listen-consul-urls");
     } else {
         struct bytes body = buffer_bytes(&reply->body);
         text_bytes(&reason, bytes_cut(&body, '\n'));

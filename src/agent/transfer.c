@@ -90,8 +90,8 @@ static bool admit(struct call *call, const struct answer *answer)
             call, 403,
             "Permission denied: the member serves snapshots over TLS, and the agent's "
             "port has none. Use the member's https address, or `synod snapshot save`. "
-            "The agent passes a snapshot on only if authentication is enabled, the "
-            "request has a root token, and the member is not older than the agent.");
+            "The agent passes a snapshot on only if authentication is enabled and the "
+            "request has a root token.");
     else
         return true;
     return false;

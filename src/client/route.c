@@ -332,7 +332,7 @@ static void handle_identity(struct synod_task *task, struct reply *reply)
     }
 }
 
-/* etcd or an older Synod listens at this address now. */
+/* etcd or a proxy listens at this address now. */
 static bool identity_refused(struct synod_task *task, const struct grpc_status *status)
 {
     if (status->code == GRPC_UNIMPLEMENTED)

@@ -427,8 +427,6 @@ void relay_half_closed(struct call *call)
         call_finish(call);
         return;
     }
-    if (strcmp(call_method(call)->name, "Watch") == 0)
-        return; /* events keep coming, but a member of release 0.2 would end the stream */
     relay->half_closed = true;
     if (!relay->confirming)
         grpc_call_push(&relay->out, true);

@@ -26,7 +26,6 @@ static const struct {
 } probes[] = {
     [SERVER_UNKNOWN] = {.path = "/synod.Cluster/Agreement"},
     [SERVER_SYNOD] = {.path = "/synod.v1.Shard/Locate"},
-    [SERVER_OLDER_SYNOD] = {.path = "/etcdserverpb.Auth/AuthStatus"},
     [SERVER_ETCD] = {"/etcdserverpb.KV/Range", {range_request, sizeof range_request}},
 };
 
@@ -162,9 +161,6 @@ static void on_probe_end(struct grpc_call *probe, const struct grpc_status *stat
     if (backend->kind == SERVER_UNKNOWN && status->code != GRPC_UNAVAILABLE) {
         backend->kind = status->code == GRPC_UNIMPLEMENTED ? SERVER_ETCD : SERVER_SYNOD;
         backend->upstream->proxy->changed = true;
-        probe_send(backend);
-    } else if (backend->kind == SERVER_SYNOD && status->code == GRPC_UNIMPLEMENTED) {
-        backend->kind = SERVER_OLDER_SYNOD;
         probe_send(backend);
     } else if (probe_succeeded(backend, status->code)) {
         uint64_t took_ms = min_u64(now_of(backend) - backend->probed_ms, USUAL_MS_MAX);

@@ -24,7 +24,6 @@ enum lane {
 enum server_kind {
     SERVER_UNKNOWN,
     SERVER_SYNOD,
-    SERVER_OLDER_SYNOD, /* without shards */
     SERVER_ETCD,
 };
 

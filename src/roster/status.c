@@ -62,13 +62,9 @@ bool status_serves(const json_t *document)
     return strcmp(field_text(json_object_get(document, "verdict"), "health"), "unavailable") != 0;
 }
 
-/* Of equally informed members, one of a release with `summary` has checked more. */
 bool status_is_as_informed(const json_t *document, const json_t *other)
 {
-    if (weight_of(document) != weight_of(other))
-        return weight_of(document) > weight_of(other);
-    return json_object_get(document, "summary") != NULL ||
-           json_object_get(other, "summary") == NULL;
+    return weight_of(document) >= weight_of(other);
 }
 
 bool status_is_up(const json_t *document, uint64_t id, bool answered)

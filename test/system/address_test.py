@@ -14,9 +14,7 @@ import sys
 
 import cluster
 import etcd_api as api
-import grpc
 import tls_test
-import upgrade_test
 from restore_test import get, put, says
 
 from proxy import Proxy
@@ -356,49 +354,16 @@ def long_names(run, check):
     made.stop()
 
 
-def with_previous_release(run, check):
-    previous = [run.arguments.previous or upgrade_test.release(), "serve"]
-    made = run.cluster(size=3, spare=1, name="mixed", server=previous).start()
-    m1, m2, _, m4 = made.machines
-    put(m1, b"k", b"v")
-    m1.kill()
-    made.server = None
-    start(m1, "--name", LONG_HOST)
-    cluster.wait_until("the previous release lists the long name", lambda: LONG_HOST in names(m2))
-    for host, reason in ((LONG_HOST, "more than 255 bytes"), ("[::1%25lo]", "an IPv6 zone")):
-        update = api.MemberUpdateRequest(ID=m2.status(20, patient=True).header.member_id, peerURLs=[f"http://{host}:{m2.peer_port}"])
-        try:
-            said = str(m1.api.MemberUpdate(update, timeout=20, wait_for_ready=True))
-        except grpc.RpcError as error:
-            said = error.details()
-        check(f"no member is moved to a URL that the previous release cannot dial: {reason}", "upgrade" in said and says(m1, reason), said)
-    m1.kill()
-    made.server = previous
-    start(m1, "--name", LONG_HOST)
-    check("a member with a long name rolls back with its log", get(m1, b"k")[1] == b"v" and not says(m1, "cannot be used"))
-    made.server = None
-    m4.advertised = f"http://{LONG_HOST}:{m4.peer_port}"
-    made.add(m4)
-    check("a long peer URL is refused with the remedy", "upgrade all members first" in refusal(m4), m4.log_tail())
-    put(m2, b"k", b"w")
-    check("and the cluster goes on", all(member.alive() for member in made.members))
-    made.stop()
-
-
 def test(run):
     check = cluster.Checks()
     isolate(run)
-    parts = (wildcards, probes, resolution, one_name_for_all, unused_addresses, renaming, wrong_directory, long_names)
-    for part in (with_previous_release,) if run.arguments.previous is not None else parts:
+    for part in (wildcards, probes, resolution, one_name_for_all, unused_addresses, renaming, wrong_directory, long_names):
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)
     check.finish()
 
 
 if __name__ == "__main__":
-    parser = cluster.parser(__doc__)
-    parser.add_argument("--previous", metavar="PROGRAM", nargs="?", const="",
-                        help="instead, test a mixed cluster with this program (default: the last release)")
-    arguments = parser.parse_args(sys.argv[1:])
+    arguments = cluster.parser(__doc__).parse_args(sys.argv[1:])
     cluster.in_namespaces("--net", "--mount")
     cluster.main(test, arguments)

@@ -2,7 +2,6 @@
 """`synod agent`: checks, repairs, failover, fencing, restarts, a full quota, restores and permissions."""
 import asyncio
 import concurrent.futures
-import contextlib
 import itertools
 import json
 import pathlib
@@ -38,7 +37,7 @@ class Agent:
     and `http` then use the token of production.APP."""
 
     def __init__(self, made, node, *flags, own_tokens=False):
-        self.made, self.node, self.flags = made, node, flags
+        self.made, self.node, self.flags, self.binary = made, node, flags, made.run.binary
         with PORTS:
             self.port, self.dns_port = made.run.take_ports(2)
         self.home = pathlib.Path(made.folder, f"{node}-{self.port}")
@@ -52,7 +51,7 @@ class Agent:
     def spawn(self):
         with self.log.open("w") as log:
             self.process = self.made.run.spawn(
-                [self.made.run.binary, "agent", "--join", ",".join(m.consul_address for m in self.made.members),
+                [self.binary, "agent", "--join", ",".join(m.consul_address for m in self.made.members),
                  "--node", self.node, "--data-dir", self.home, "--listen-consul-urls", f"http://127.0.0.1:{self.port}",
                  "--listen-consul-dns", f"127.0.0.1:{self.dns_port}", *self.profile_flags, *self.flags], stderr=log)
         return self
@@ -329,24 +328,27 @@ def reaping(run, check):
 
 
 def rollback(run, check):
-    old = upgrade_test.release(upgrade_test.BEFORE_0_4)
-    made = members(run, "rollback", 3)
-    agent = Agent(made, "host").start()
-    server, tcp = listener()
-    with contextlib.closing(server):
-        made.server = [old, "serve"]
-        for number in range(3):
-            agent.register(f"web{number}", Check=tcp)
-            member = agent.member()
+    """An agent of each release keeps its services and DNS through an upgrade of the members, and through the rollback."""
+    old = upgrade_test.release()
+    made = members(run, "rollback", 3, server=[old, "serve"])
+    settings = pathlib.Path(made.folder, "passing.hcl")
+    settings.write_text("dns_config { only_passing = true }")
+    agents = [Agent(made, node, "--config-file", settings) for node in ("old", "new")]
+    agents[0].binary = old
+    for agent in agents:
+        agent.start()
+    for number, server in enumerate((None, [old, "serve"])):
+        made.server = server
+        for member in made.members:
             member.stop()
             member.start()
             made.wait_ready()
-            if number < 2:
-                wait_until("the agent skips the older member", lambda member=member: agent.member() is not member)
-        agent.logs("cannot renew the node")
-        check("after a rollback the agent says why it is fenced", "upgrade" in agent.http.get("kv/a").text)
-        wait_until("its services fail", lambda: member.http.get("health/service/web0?passing").json() == [])
-        check("old and new members have agreed on the state", "Healthy" in Admin(run, member)("status"))
+        for agent in agents:
+            name = f"{agent.node}{number}"
+            agent.register(name, Address="10.0.0.7", Check=TTL_CHECK)
+            agent.wait_checks({f"service:{agent.node}{each}": "passing" for each in range(number + 1)})
+            wait_until(f"DNS has {name}", lambda agent=agent, name=name: agent.dig(f"{name}.service.consul") == "10.0.0.7")
+    check("the members have agreed on the state", "Healthy" in Admin(run, made.members[0])("status"))
 
 
 async def simulate_agent(number, member, until):

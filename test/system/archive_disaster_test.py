@@ -198,9 +198,12 @@ def restores_and_a_wipe(run, check):
 
 
 def rollback(run, check):
-    """Both releases take turns at one archive, which gets a hole."""
-    made, archive = run.cluster(size=1, name="rollback").start(), archives.Archive(run, "rollback-archive")
-    new, old = run.binary, run.arguments.old or upgrade_test.release(upgrade_test.RELEASE)
+    """Both releases take turns at the archive of an upgraded cluster, which gets a hole."""
+    new, old = run.binary, run.arguments.old or upgrade_test.release()
+    made, archive = run.cluster(size=1, name="rollback", server=[old, "serve"]).start(), archives.Archive(run, "rollback-archive")
+    made.stop()
+    made.server = None
+    made.start()
     for turn, run.binary in enumerate([old, new, old, new]):
         archiver = archive.follow(made.endpoints)
         archive.wait_covered()

@@ -64,7 +64,7 @@ def test(run):
     done = synod("snapshot", "save", "other.db", at=other)
     check.equal("a server without reports gives no message", (done.returncode, done.stderr), (0, b""))
     done = synod("archive", "retire", at=other)
-    check("but retire explains it", done.returncode == 1 and b"older release" in done.stderr, done)
+    check("but retire explains it", done.returncode == 1 and b"etcd or a proxy" in done.stderr, done)
     check.finish()
 
 

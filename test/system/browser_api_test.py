@@ -81,7 +81,7 @@ def start(run, size=3, extra=()):
 def unused(run, check):
     api = Api(run.cluster(1, name="plain").start().members[0])
     check.equal("a cluster reports that it serves neither ZooKeeper nor Consul", api("browser/overview"), {})
-    check.equal("and refuses to write their data, which could raise the cluster version",
+    check.equal("and refuses to write their data",
                 [api("consul/write-key", key=b"a"), api("browser/write-znode", verb="CREATE", path=b"/a"),
                  api("consul/destroy-session", id="0" * 8 + "-0000" * 3 + "-" + "0" * 12)], [PRECONDITION] * 3)
     check.equal("its listings are empty", [api(f"browser/{method}") for method in ("keys", "consul-keys", "leases", "znode-sessions")],

@@ -2,7 +2,7 @@
 """Value compression, as clients and operators see it.
 
 Every way of reading returns the bytes that were written, and members agree whether they compress or not.
-A new cluster compresses by default. An existing one does so only on request, and can be rolled back until then.
+Each member's --value-compression alone selects its algorithm: auto is LZ4, on is Zstandard, and off is none.
 """
 import json
 import os
@@ -13,12 +13,9 @@ import subprocess
 
 import cluster
 import etcd_api as api
-import fixture
 import grpc
-import upgrade_test
 
 KEYS, EDITIONS, SIZE = 60, 20, 6000
-ZSTD_RELEASE = "273cfc53"  # supports cluster version 7
 PREFIX = b"pods/"
 ALL = {"key": PREFIX, "range_end": api.prefix_end(PREFIX)}
 SNAPSHOTS = ["--snapshot-count", "200"]
@@ -109,25 +106,24 @@ def check_writes_that_read(check, member, edition):
     check("a deletion returns them", [kv.value for kv in deleted] == [value_of(number, edition) for number in range(KEYS)])
 
 
-def restored(run, path, name, *flags, server=None):
-    made = run.cluster(size=1, name=name, extra=flags, server=server)
+def restored(run, path, name, *flags):
+    made = run.cluster(size=1, name=name, extra=flags)
     [member] = made.members
-    subprocess.run([server[0] if server else run.binary, "snapshot", "restore", path, "--data-dir", member.data, "--name", member.name,
+    subprocess.run([run.binary, "snapshot", "restore", path, "--data-dir", member.data, "--name", member.name,
                     "--initial-cluster", f"{member.name}={member.advertised}", "--initial-advertise-peer-urls", member.advertised,
                     "--initial-cluster-token", made.token, *flags], check=True, capture_output=True, timeout=120)
     return member
 
 
-def check_backup(run, check, member, revisions, old):
+def check_backup(run, check, member, revisions):
     path = os.path.join(run.folder, "backup.db")
     synod(run, "snapshot", "save", path, "--endpoints", member.endpoint)
     check("a backup has the logical size", os.path.getsize(path) > KEYS * EDITIONS * SIZE)
-    for mode, version in (("on", 7), ("off", 2)):
+    for mode in ("on", "off"):
         copy = restored(run, path, f"restored-{mode}", "--value-compression", mode)
         size = sum(entry.stat().st_size for entry in os.scandir(os.path.join(copy.data, "snap")))
         check(f"a restore with compression {mode} writes a snapshot of the expected size",
               (size < KEYS * EDITIONS * SIZE / 5) == (mode == "on"), size)
-        check(f"and is at cluster version {version} at most", max(fixture.formats(copy)["cluster version"]) <= version)
         copy.cluster.start()
         check("and has every edition", all(has_edition(copy, edition, at) for edition, at in enumerate(revisions)))
         copy.stop()
@@ -141,15 +137,10 @@ def check_backup(run, check, member, revisions, old):
             return None
     cluster.wait_until("a write to a store that fits only after compression", put_succeeds, pause=0)
     check.equal("early writes raise no alarm", list(call(copy, "Alarm").alarms), [])
-    check("the log says that compression is on", "value compression is on" in copy.log_tail(100))
-    copy.stop()
-    copy = restored(run, path, "restored-old", server=[old, "serve"])
-    copy.cluster.start()
-    check("the last release restores the backup", has_edition(copy, 0, revisions[0]) and has_edition(copy, EDITIONS - 1))
     copy.stop()
 
 
-def new_cluster(run, check, old):
+def new_cluster(run, check):
     made = run.cluster(extra=SNAPSHOTS)
     one, two, plain = made.members
     one.start()
@@ -168,7 +159,7 @@ def new_cluster(run, check, old):
     reports = [member["report"] for member in json.loads(cluster.http_get(one.client_url + "/status.json")[1])["members"]]
     check("and in status.json", any(report["logical_bytes"] > 5 * report["store_bytes"] for report in reports), reports)
     check_reads(check, one, revisions)
-    check_backup(run, check, one, revisions, old)
+    check_backup(run, check, one, revisions)
 
     two.kill()
     two.start()
@@ -219,7 +210,6 @@ def io_threads(run, check):
         member.start(f"--front-threads={threads}")
     made.wait_ready()
     threaded, direct, _ = made.members
-    cluster.wait_until("LZ4", lambda: all('"algorithm":"lz4"' in member.log_tail(1000) for member in made.members))
     revisions = write(threaded, range(2))
     cluster.side_by_side([
         lambda: revisions.extend(write(threaded, range(2, 6))),
@@ -245,84 +235,68 @@ def io_threads(run, check):
     made.stop()
 
 
-def install(member, program, *flags):
-    member.stop()
-    member.cluster.server = [program, "serve"]
-    member.start(*flags)
-    member.cluster.wait_ready()
+def algorithms(run, check):
+    """The size of these values tells the algorithms apart, because only Zstandard finds a repeat beyond 64 KiB."""
+    count = 20
 
+    def value(number):
+        noise = random.Random(number).randbytes(4000)
+        return noise + bytes(68_000) + noise
 
-def from_zstd_to_lz4(run, check):
-    old = upgrade_test.release(ZSTD_RELEASE)
-    made = run.cluster(name="lz4", extra=SNAPSHOTS, server=[old, "serve"]).start()
-    one, two, three = made.members
-    revisions = write(one, range(4))
+    def store(member):
+        for number in range(count):
+            call(member, "Put", key=key_of(number), value=value(number))
+        member.cluster.settle()
+
+    def algorithm(member):
+        found = ratio(member)
+        return "none" if found == 1 else "LZ4" if 7 < found < 10 else "Zstandard" if found > 14 else found
+
+    for mode, wanted in (("on", "Zstandard"), ("auto", "LZ4"), ("lz4", "LZ4"), ("off", "none")):
+        [member] = run.cluster(1, name=f"only-{mode}", extra=["--value-compression", mode]).start().members
+        store(member)
+        check.equal(f"a new cluster with {mode}", algorithm(member), wanted)
+        member.stop()
+
+    made = run.cluster(name="algorithms", extra=SNAPSHOTS)
+    modes = dict(zip(made.members, ("auto", "on", "off")))
+    for member, mode in modes.items():
+        member.start("--value-compression", mode)
+    fast, small, plain = made.wait_ready().members
+    store(fast)
+    check.equal("values that were logged in LZ4 stay so, except at a member with on",
+                [algorithm(member) for member in (fast, small, plain)], ["LZ4", "Zstandard", "LZ4"])
+    small.kill()
+    small.start("--value-compression", "on")
+    made.wait_ready().settle()
+    check.equal("also after its restart", algorithm(small), "Zstandard")
     for member in made.members:
-        install(member, run.binary, "--value-compression", "on")
-    revisions += write(one, range(4, 8))
-    install(three, old)
-    check_reads(check, three, revisions)
-    install(one, run.binary, "--value-compression", "lz4")
-    cluster.wait_until("a warning that names the old member", lambda: f"upgrade {three.name} first" in one.log_tail(1000))
-    revisions += write(one, range(8, 10))
-    check("with an old member, LZ4 waits", has_edition(three, 9) and '"lz4"' not in one.log_tail(1000))
-    install(three, run.binary, "--value-compression", "off")
-    cluster.wait_until("the switch to LZ4", lambda: '"algorithm":"lz4"' in two.log_tail(1000))
-    before = metric(three, PHYSICAL)
-    revisions += write(two, range(10, EDITIONS))
-    made.settle()
-    check("values then arrive compressed", metric(three, PHYSICAL) - before < 10 * KEYS * SIZE * 2 / 3)
-    check("and their history shrinks", ratio(one) > 10, ratio(one))
-    for member in made.members:
-        install(member, run.binary)
-        check_reads(check, member, revisions)
+        check(f"{member.name} reads them", [kv.value for kv in call(member, "Range", **ALL).kvs] == list(map(value, range(count))))
     check.equal("the members' hashes are equal", len({call(member, "HashKV").hash for member in made.members}), 1)
-    check_writes_that_read(check, two, EDITIONS - 1)
     made.stop()
 
 
-def existing_cluster(run, check, old):
-    made = run.cluster(name="existing", extra=SNAPSHOTS, server=[old, "serve"]).start()
-    one, two, three = made.members
-    revisions = write(one, range(4))
-    for member in made.members:
-        install(member, run.binary)
-    revisions += write(one, range(4, 8))
-    check("an upgraded cluster does not compress by itself", all(ratio(m) == 1 and not metric(m, ENABLED) for m in made.members))
-    install(three, old)
-    install(one, run.binary, "--value-compression", "on")
-    cluster.wait_until("a warning that names the old member", lambda: f"upgrade {three.name} first" in one.log_tail(1000))
-    revisions += write(three, range(8, 12))
-    check.equal("with an old member, the flag waits", (ratio(one), has_edition(three, 11)), (1, True))
-    install(three, run.binary)
-    cluster.wait_until("compression on every member", lambda: all(metric(member, ENABLED) for member in made.members))
-    check("then the existing values shrink", all(ratio(member) > 8 for member in made.members), [ratio(m) for m in made.members])
-    install(one, run.binary)
-    check("and stay so without the flag", ratio(one) > 8, ratio(one))
-    check_reads(check, one, revisions)
-    two.stop()
-    made.server = [old, "serve"]
-    two.start()
-    cluster.wait_until("the old release to refuse", lambda: not two.alive())
-    check("the old release says that it is too old", any(
-        words in two.log_tail(1) for words in ("use a newer one", "written by a newer version")), two.log_tail())
-    made.server = [run.binary, "serve"]
-    two.start()
-    made.wait_ready()
-    check("and has left the data intact", has_edition(two, 11))
+def turned_on_later(run, check):
+    made = run.cluster(1, name="later", extra=[*SNAPSHOTS, "--value-compression", "off"]).start()
+    [member] = made.members
+    revisions = write(member, range(12))
+    check.equal("off compresses nothing", (ratio(member), metric(member, ENABLED)), (1, 0))
+    made.stop()
+    made.extra = SNAPSHOTS
+    made.start()
+    check("without the flag, the existing values shrink", ratio(member) > 8, ratio(member))
+    check_reads(check, member, revisions)
     made.stop()
 
 
 def test(run):
     check = cluster.Checks()
-    old = upgrade_test.release()
-    new_cluster(run, check, old)
+    new_cluster(run, check)
+    algorithms(run, check)
+    turned_on_later(run, check)
     io_threads(run, check)
     transfer(run, check)
     lost_quorum(run, check)
-    existing_cluster(run, check, old)
-    if cluster.by_level(False, False, True):  # it builds one more old program
-        from_zstd_to_lz4(run, check)
     check.finish()
 
 

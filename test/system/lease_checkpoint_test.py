@@ -1,27 +1,19 @@
 #!/usr/bin/python3
-"""Lease checkpoints survive leader changes, restarts and backups, and a renewal clears them. They are off by default.
-
-etcd's flags alone raise the cluster version only at bootstrap, and a restore raises it only on request.
-"""
+"""Lease checkpoints survive leader changes, restarts and backups, and a renewal clears them. They are off by default."""
 import os
 import shutil
-import signal
 import subprocess
 import time
 
 import cluster
 import etcd_api as api
-import fixture
 import foreign
 
 TTL = 3600
-SNAPSHOTS = ["--snapshot-count", "5", "--value-compression", "off"]  # compression would raise the version
-FAST = ["--lease-checkpoint-interval", "200ms", *SNAPSHOTS]
+FAST = ["--lease-checkpoint-interval", "200ms", "--snapshot-count", "5"]
 FLAG = "--experimental-enable-lease-checkpoint"
-REMEDY = "also give all members --lease-checkpoint-interval"
 GATES = ["--feature-gates", "StopGRPCServiceOnDefrag=true, LeaseCheckpoint = True,LeaseCheckpointPersist=true"]
 IDLE, RENEWED = 1, 2
-RESTORED = 2  # the cluster version at which 0.2 restores the same backup, which holds commit timestamps
 
 
 def left(member, lease):
@@ -97,13 +89,18 @@ def restored(run, check, backup, name):
     member = restore([run.binary], backup, made, "--lease-checkpoints")
     check(f"{name}: a restored lease continues from RemainingTTL", TTL - 600 < left(member, IDLE) <= TTL - 4)
     member.stop()
-    check.equal(f"{name}: the cluster version admits checkpoints", fixture.formats(member)["cluster version"], [4])
+
+
+def has_full_ttl(member, since):
+    """Has the lease lost no more than the time since then? Its checkpoint in the backup is at least 4 s short of the TTL."""
+    return left(member, IDLE) + 1 >= TTL - (time.monotonic() - since)
 
 
 def restored_without(run, check, backup):
+    began = time.monotonic()
     member = restore([run.binary], backup, run.cluster(size=1, name="plain"))
+    check("a restore without the flag gives the full TTL", has_full_ttl(member, began))
     member.stop()
-    check.equal("a restore without the flag has the earlier version", fixture.formats(member)["cluster version"], [RESTORED])
     made = run.cluster(size=2, name="unequal")
     restore_member([run.binary], backup, made.members[0])
     restore_member([run.binary], backup, made.members[1], "--lease-checkpoints")
@@ -116,66 +113,33 @@ def restored_without(run, check, backup):
 
 def imported(run, check, backup):
     """A directory that etcd's tool restored keeps RemainingTTL only if the member has checkpoints turned on."""
-    for name, flags, version in (("import-off", [], RESTORED), ("import-on", [FLAG], 4)):
+    for name, flags in (("import-off", []), ("import-on", [FLAG])):
+        began = time.monotonic()
         member = restore(["etcdctl"], backup, run.cluster(size=1, name=name, extra=flags))
+        check(f"{name}: the remaining time", left(member, IDLE) <= TTL - 4 if flags else has_full_ttl(member, began))
         member.stop()
-        check.equal(f"{name}: cluster version", fixture.formats(member)["cluster version"], [version])
 
 
-def version_of(member):
-    """Stops the member once it has held a lease for a second, and returns its cluster version."""
-    lease = member.api.LeaseGrant(api.LeaseGrantRequest(TTL=TTL), timeout=60, wait_for_ready=True).ID
-    cluster.wait_until("a second of the lease has passed", lambda: left(member, lease) < TTL - 1)
-    slot = member.status(30).raftAppliedIndex
-
-    def snapshot_taken():
-        member.api.Put(api.PutRequest(key=b"k"), timeout=30)
-        return fixture.newest_snapshot(member)[0] > slot
-    cluster.wait_until("a snapshot", snapshot_taken)
-    member.stop(signal.SIGTERM)
-    return fixture.formats(member)["cluster version"]
-
-
-def warnings(member):
-    return member.log_tail(10000).count(REMEDY)
-
-
-def replace_disk(made, member):
-    """Starts the member on an empty disk with etcd's flag, and makes it the leader."""
-    member.stop()
-    shutil.rmtree(member.data)
-    member.start(FLAG)
-    cluster.wait_until(f"{member.name} votes again", lambda: not getattr(member.status(), "isLearner", True))
-    made.wait_ready()
-    made.make_leader(member)
-
-
-def existing_cluster(run, check):
-    made = run.cluster(name="existing", extra=SNAPSHOTS).start()
-    one, two, _ = made.members
-    replace_disk(made, one)
-    check.equal("a member that replaces a lost disk does not raise the version", version_of(one), [1])
-    check.equal("it names the remedy once", warnings(one), 1)
-    made.stop()
-    made.extra = [FLAG, *SNAPSHOTS]
+def turned_on_later(run, check):
+    """Checkpoints are off by default and with the gate off. etcd's flag turns them on in an existing cluster."""
+    made = run.cluster(size=1, name="later")
+    [member] = made.members
+    gate_off = "--feature-gates=LeaseCheckpoint=false,LeaseCheckpoint=true,LeaseCheckpoint=false"
     made.start()
-    check.equal("etcd's flag alone does not raise the version", version_of(two), [1])
-    check.equal("each member names the remedy once", warnings(two), 1)
+    grant(member, IDLE)
+    for name, flags in (("default", []), ("gate-off", [gate_off, f"{FLAG}-persist"])):
+        made.stop()
+        made.extra = flags + FAST
+        made.start()
+        cluster.wait_until("4 s of the lease have passed", lambda: left(member, IDLE) < TTL - 4, pause=0.3)
+        made.stop()
+        began = time.monotonic()
+        made.start()
+        check(f"{name}: a restart gives the full TTL", has_full_ttl(member, began))
     made.stop()
     made.extra = [FLAG, *FAST]
     made.start()
-    check.equal("with the interval it does, without a warning", (version_of(two), warnings(two)), ([4], 1))
-    made.stop()
-
-
-def new_cluster(run, check):
-    made = run.cluster(name="new", extra=[FLAG, *SNAPSHOTS]).start()
-    one, two, _ = made.members
-    check.equal("etcd's flag raises the version at bootstrap", version_of(one), [4])
-    made.stop()
-    made.start()
-    replace_disk(made, two)
-    check.equal("and stays in effect after a restart and on an empty disk", (version_of(two), warnings(one), warnings(two)), ([4], 0, 0))
+    await_checkpoint(run, member, IDLE, TTL - 2)
     made.stop()
 
 
@@ -197,12 +161,7 @@ def test(run):
         imported(run, check, backup)
     else:
         cluster.skip_part("etcdctl is not installed")
-    gate_off = "--feature-gates=LeaseCheckpoint=false,LeaseCheckpoint=true,LeaseCheckpoint=false"
-    for name, flags in (("default", []), ("gate-off", [gate_off, f"{FLAG}-persist"])):
-        member = run.cluster(size=1, name=name, extra=flags + FAST).start().members[0]
-        check.equal(f"{name}: cluster version", version_of(member), [1])
-    existing_cluster(run, check)
-    new_cluster(run, check)
+    turned_on_later(run, check)
     if run.arguments.current:
         through_etcd(run, check, backup)
     check.finish()

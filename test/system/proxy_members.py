@@ -1,6 +1,5 @@
-"""The clusters that the proxy's tests run in front of, selected with --members, and a watch that works with all of them."""
+"""The clusters that the proxy's tests run in front of, selected with --members."""
 import argparse
-import queue
 import shutil
 from typing import Any
 
@@ -13,7 +12,7 @@ import upgrade_test
 def parser(description: str) -> argparse.ArgumentParser:
     made: argparse.ArgumentParser = cluster.parser(description)
     made.add_argument("--members", choices=["synod", "old", "etcd", "current"], default="synod",
-                      help="old: the first member runs release 0.2; etcd: the one in PATH; "
+                      help="old: the first member runs the last release; etcd: the one in PATH; "
                            f"current: etcd {foreign.ETCD}, built with Go")
     return made
 
@@ -50,9 +49,4 @@ def start(run: cluster.Run, name: str = "cluster", **options: Any) -> cluster.Cl
 
 
 def watch(one: Any, key: bytes, seconds: float = 100) -> Any:
-    """Keeps the sending side open, because release 0.2 ends a watch whose client closes it."""
-    requests: queue.SimpleQueue[Any] = queue.SimpleQueue()
-    requests.put(api.MESSAGES["WatchRequest"](create_request={"key": key}))
-    call = one.Watch(iter(requests.get, None), timeout=seconds)
-    call.add_callback(lambda: requests.put(None))
-    return call
+    return one.Watch(iter([api.MESSAGES["WatchRequest"](create_request={"key": key})]), timeout=seconds)

@@ -306,8 +306,8 @@ def test(run):
     made = proxy_members.start(run)
     front = Proxy(run, made.endpoints).start()
     check.equal("it starts with the first endpoint", front.active(), made.endpoints[0])
-    # On a busy machine, these loads can keep etcd or an old release from answering for 0.5 s. The proxy would then fail over,
-    # as proxy_failover_test.py requires. So only today's members must bear them while it has others to choose from.
+    # On a busy machine, these loads can keep etcd or the unoptimized last release from answering for 0.5 s. The proxy would then
+    # fail over, as proxy_failover_test.py requires. So only today's members must bear them while it has others to choose from.
     loaded = front if run.arguments.members == "synod" else Proxy(run, made.endpoints[:1]).start()
     same_answers(run, check, made, loaded)
     many_streams(check, made, loaded)

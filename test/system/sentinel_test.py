@@ -206,15 +206,13 @@ def check_local_port(check, run):
         with open(path := os.path.join(run.folder, f"{host}.log"), "w+", encoding="utf-8") as log:
             process = run.spawn([*run.server, *run.pinned, f"--data-dir={host}", f"--cert-file={certificate}", f"--key-file={key}",
                                  f"--listen-client-urls=https://127.0.0.1:{client}", f"--advertise-client-urls=https://{host}:{client}",
-                                 f"--listen-peer-urls=http://127.0.0.1:{peer}", f"--listen-redis-urls=redis://127.0.0.1:{port}",
-                                 "--value-compression=off"], stderr=log)
+                                 f"--listen-peer-urls=http://127.0.0.1:{peer}", f"--listen-redis-urls=redis://127.0.0.1:{port}"],
+                                stderr=log)
             cluster.wait_until("it serves", lambda path=path: "ready to serve" in pathlib.Path(path).read_text(encoding="utf-8"))
             check.equal(f"advertised as {host}: a plain client gets the plain port",
                         Client(port)("SENTINEL get-master-addr-by-name m"), ["127.0.0.1", str(port)])
-            time.sleep(0.5)
             process.terminate()
             process.wait(30)
-        check("sentinels do not raise the cluster version", "znodes" not in pathlib.Path(path).read_text(encoding="utf-8"))
 
 
 class Ours:

@@ -258,7 +258,7 @@ def one_home_for_each_lease(run):
                 [refusal(lambda: put(front, PREFIX, lease=direct)), refusal(lambda: put(front, PREFIX, lease=proxied)),
                  refusal(lambda: put(a, b"k", lease=direct)), "prefix moved" in refusal(lambda: put(a, b"k", lease=proxied))],
                 ["etcdserver: requested lease not found", "", "", True])
-    # Earlier releases copied every lease.
+    # The stored state of a split that has copied every lease.
     for lease, users in {1: [], 2: [a], 3: [b], 4: [a, b]}.items():
         for member in (a, b):
             member.api.LeaseGrant(api.LeaseGrantRequest(ID=lease, TTL=600), timeout=30)
@@ -392,24 +392,18 @@ def half_a_base(run):
     check("completes it", content(b) == before)
 
 
-def old_members(run):
-    release = [upgrade_test.release(), "serve"]
-    (new,), (old,) = fresh(run, 1, extra=["--value-compression=off"]), fresh(run, 1, server=release)
-    mixed = run.cluster(3, name="mixed")
-    for member, server in zip(mixed.members, (None, None, release)):
-        mixed.server = server
-        member.start()
-    upgraded = mixed.wait_ready().members[0]
-    ends("an old source", synod(run, *splitting(old, new)), 1, "upgrade")
-    ends("an old source of an import", synod(run, *importing(old, new)), 1, "upgrade")
-    ends("an old target", synod(run, *splitting(new, old)), 1, "upgrade")
-    ends("list at an old member", synod(run, "shard", "list", "--endpoints", old.endpoint), 1, "upgrade")
-    ends("an old member of the source", synod(run, *splitting(upgraded, new)), 1, "upgrade")
-    ends("an old member of the target", synod(run, *splitting(new, upgraded)), 1, "upgrade")
-    new.stop()
-    new.cluster.server, new.cluster.extra = release, []
-    new.start()
-    check("the other cluster can still be rolled back", new.cluster.wait_ready())
+def last_release(run):
+    old = upgrade_test.release()
+    for name, command, servers in (("from the last release", run.binary, ([old, "serve"], None)),
+                                   ("to the last release", run.binary, (None, [old, "serve"])),
+                                   ("by the last release's command", old, (None, None))):
+        (a,), (b,) = (fresh(run, 1, server=server) for server in servers)
+        put(a, PREFIX + b"leased", lease=grant(a))
+        before = content(a), leases(a)
+        done = subprocess.run([command, *splitting(a, b)], capture_output=True, text=True, timeout=120, check=False,
+                              stdin=subprocess.DEVNULL, env=run.environment())
+        ends(f"a split {name}", done, 0)
+        check("moves the key and its lease", (content(b), leases(b)) == before and "older version" not in done.stderr, done.stderr)
 
 
 def compaction_overtakes(run):
@@ -540,7 +534,7 @@ def from_etcd(run):
 
 USUAL = (refusals, whole_move, one_home_for_each_lease, going_back, interruptions, half_a_base, compaction_overtakes,
          large_revisions, security, from_etcd)
-PARTS = {part.__name__: part for part in (*USUAL, failures_in_the_pause, old_members)}
+PARTS = {part.__name__: part for part in (*USUAL, failures_in_the_pause, last_release)}
 
 
 def test(run):
@@ -556,5 +550,5 @@ if __name__ == "__main__":
     options = cluster.parser(__doc__)
     options.add_argument("--etcd", help="the etcd to import from (default: the one in PATH)")
     options.add_argument("--part", action="append", default=[], choices=PARTS,
-                         help="run only these parts (default: all but failures_in_the_pause and old_members)")
+                         help="run only these parts (default: all but failures_in_the_pause and last_release)")
     cluster.main(test, options.parse_args())

@@ -2,7 +2,7 @@
 """`synod shard split`, `list` and `drop` with real clients behind `synod proxy --prefix`.
 
 Parts: a split under load; what each side refuses; splits that must not begin; chains and nested prefixes; the empty prefix;
-TLS with authentication; a cluster with one member of the last release. Pauses are printed. --acceptance splits 100,000
+TLS with authentication. Pauses are printed. --acceptance splits 100,000
 leased keys at 1,000 writes/s, requires a pause below 250 ms, and needs a quiet machine.
 """
 import json
@@ -12,11 +12,9 @@ import time
 
 import cluster
 import etcd_api as api
-import fixture
 import grpc
 import shards
 import tls_test
-import upgrade_test
 from proxy_failover_test import Renewer
 from shards import MOVED, MOVING, OK, OUTSIDE, get, grant, outcome, put, span
 from stalls import Stalls
@@ -391,48 +389,8 @@ def secured(run, check):
     check("root may", status == 0, text)
 
 
-def start_mixed(made):
-    for member in made.members:
-        made.server = [upgrade_test.release(), "serve"] if member is made.members[0] else None
-        member.start()
-    return made.wait_ready()
-
-
-def cluster_versions(made):
-    """As each member writes it into its next snapshot."""
-    def written(member, slot):
-        put(member.api, b"other")
-        return fixture.newest_snapshot(member)[0] > slot
-    for member in made.members:
-        applied = member.status(60).raftAppliedIndex
-        cluster.wait_until("a new snapshot", lambda one=member, slot=applied: written(one, slot))
-    made.stop()
-    versions = [fixture.formats(member)["cluster version"] for member in made.members]
-    start_mixed(made)
-    return versions
-
-
-def old_member(run, check):
-    mixed = run.cluster(name="mixed", extra=["--snapshot-count=20", *(["--engine", run.engine] if run.engine else [])])
-    other = shards.start(run)
-    one = start_mixed(mixed).members[0].api
-    check_refused(check, "a target with an old member", shards.split(run, PREFIX, other, mixed.endpoints[1]), "upgrade")
-    check.equal("neither side has a record", shards.states(run, other, mixed.endpoints[1]), ([], None))
-    one.Lock(api.LockRequest(name=b"first", lease=grant(one)), timeout=60)  # raises the cluster version, as in the last release
-    before = cluster_versions(mixed)
-    for at in (0, 1):
-        front = Proxy(run, [mixed.endpoints[at]], "--prefix=app/").start()
-        load = shards.Load(front, PREFIX + b"%d/" % at)
-        front.api.Lock(api.LockRequest(name=b"app/lock%d" % at, lease=load.lease), timeout=60)
-        check_refused(check, f"a split through {('the old', 'a new')[at]} member",
-                      shards.split(run, PREFIX, mixed.endpoints[at], other), "upgrade")
-        check.equal("a prefix proxy works through that member", load.problems(mixed), [])
-    check.equal("the target is still unused", shards.listed(run, other)["own"], None)
-    check.equal("the cluster version has not risen", cluster_versions(mixed), before)
-
-
 PARTS = {"load": under_load, "refusals": refusals, "preconditions": preconditions, "chains": chains, "everything": everything,
-         "secured": secured, "old": old_member}
+         "secured": secured}
 
 if __name__ == "__main__":
     parser = shards.parser(__doc__, PARTS)

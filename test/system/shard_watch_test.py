@@ -125,7 +125,6 @@ def behind(run, check):
     put(leader.api, b"app/quiet")
     source.settle()
     stream = Stream(late.endpoint, [{"key": key, "progress_notify": True} for key in (b"app/quiet", b"app/busy", b"app/none")])
-    shards.split(run, b"unrelated/", source, shards.start(run)).finish()  # raises the cluster version, which needs every member
     late.process.send_signal(signal.SIGSTOP)
     compact(leader.api)
     busy = put(leader.api, b"app/busy")

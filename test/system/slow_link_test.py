@@ -89,9 +89,8 @@ def receive_snapshot(run, made, check):
     sent = bytes_sent(sources) - before
     made.proxy.heal()
     cluster.say(f"  {size} bytes in {time.monotonic() - began:.0f} s; {sent:.0f} bytes sent ({sent / size:.3f} times)")
-    if not run.arguments.receiver:  # version 0.2.0 starts again after every pause
-        check("at most 1.2 times the snapshot was sent", size <= sent <= 1.2 * size)
-        check.equal("the transfer began once", log_count(receiver, "receiving a snapshot"), 1)
+    check("at most 1.2 times the snapshot was sent", size <= sent <= 1.2 * size)
+    check.equal("the transfer began once", log_count(receiver, "receiving a snapshot"), 1)
     made.wait_ready()
     keys = receiver.api.Range(api.RangeRequest(key=b"\0", range_end=b"\0", count_only=True), timeout=30).count
     check.equal("the member has every key", keys, run.arguments.megabytes * 1000000 // VALUE_BYTES)

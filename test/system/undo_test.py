@@ -4,7 +4,6 @@ import contextlib
 import json
 import os
 import pathlib
-import re
 import signal
 import socket
 import subprocess
@@ -281,13 +280,12 @@ def interruptions(undo, other):
 def wrong_clock(run, check):
     error = pathlib.Path(run.folder, "clock")
     server = ["env", *map("=".join, bad_machine(run, BAD_CLOCK=str(error)).items()), *run.server]
-    undo = Undo(run, check, "--value-compression", "off", name="clocks", kind=cluster.Cluster, server=server)
+    undo = Undo(run, check, name="clocks", kind=cluster.Cluster, server=server)
     undo.write({"t/a": "first"})
     early = now()
     undo.write({"t/a": "outdated"})
     undo.shell("synod undo t/ --revision 2", 0, "That is the state at 20")
     undo.shell("synod undo t/ --revision 1", 0, "time of that state is unknown")
-    check.equal("--revision keeps the cluster version", re.findall(r'"cluster_version": *(\d+)', undo.shell("synod status --json")), ["1"])
     error.write_text("7200")
     undo.write({"elsewhere": "x"})
     undo.shell("synod undo t/ --as-of 0s", 1, "from 3 to 4", "s ahead of this machine's")

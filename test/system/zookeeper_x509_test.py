@@ -250,7 +250,7 @@ def test(run):
     Path(run.folder, "both.pem").write_text(Path(key).read_text() + Path(certificate).read_text())
     if run.arguments.previous is not None:
         import upgrade_test
-        rolling_upgrade(run, check, authority, run.arguments.previous or upgrade_test.release(upgrade_test.RELEASE_0_4))
+        rolling_upgrade(run, check, authority, run.arguments.previous or upgrade_test.release())
     else:
         subjects(run, check, authority)
         super_user(run, check, authority)

@@ -124,8 +124,7 @@ static bool fail(struct feed *feed, const struct grpc_status *status)
     bool denied = is_denial(status);
     bool unknown = status->code == GRPC_UNIMPLEMENTED;
     snprintf(why, sizeof why, "%s%s",
-             unknown ? "the server cannot be archived: it is etcd, a proxy, or an older release of "
-                       "Synod; connect to a member of this release"
+             unknown ? "the server cannot be archived: it is etcd or a proxy; connect to a member"
                      : status->message,
              denied ? "; archiving needs the root role: set --user, or --cert and --key" : "");
     (void)feed_leave(feed, why);
@@ -212,11 +211,8 @@ void feed_base_more(struct feed *feed)
 
 void feed_report(struct feed *feed, const Synod__V1__BackupReport *report)
 {
-    bool too_old =
-        feed->report.status.code == GRPC_UNIMPLEMENTED && feed->report_epoch == feed->epoch;
-    if (!feed_connected(feed) || grpc_call_active(&feed->report.call) || too_old)
+    if (!feed_connected(feed) || grpc_call_active(&feed->report.call))
         return;
-    feed->report_epoch = feed->epoch;
     (void)grpc_client_clock(feed->roster.grpc); /* the timeout counts from here */
     (void)rpc_start(&feed->report, &feed->connection, &feed_report_method, &report->base,
                     feed->roster.timeout_ms);

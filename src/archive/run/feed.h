@@ -39,9 +39,8 @@ struct feed {
     struct rpc unary;
     struct rpc follow;
     struct rpc report;
-    uint64_t report_epoch; /* of the connection that it was last sent on */
-    uint64_t epoch;        /* of the connection that feed_connect has prepared */
-    uint64_t member;       /* at that connection */
+    uint64_t epoch;  /* of the connection that feed_connect has prepared */
+    uint64_t member; /* at that connection */
     struct roster roster;
     struct grpc_endpoint login_at;
     struct grpc_endpoint

@@ -4,7 +4,7 @@
 #define IDLE_FLUSHES 6
 #define ASK_AGAIN_MS 1000
 
-/* During an upgrade, only some members may refuse. */
+/* Only some endpoints may refuse, such as a proxy among members. */
 static bool all_refuse(const struct archiver *a)
 {
     return a->feed.refused &&

@@ -207,8 +207,7 @@ static enum exit_code retire(struct session *session, const struct options *opti
     report.kind = SYNOD__V1__BACKUP_REPORT__KIND__RETIRED;
     enum exit_code code = session_try(session, &feed_report_method, &report.base);
     if (code != EXIT_CODE_OK && session->rpc.status.code == GRPC_UNIMPLEMENTED) {
-        fputs("synod archive retire: this endpoint is etcd, a proxy, or an older release of Synod; "
-              "connect to a member of this release\n",
+        fputs("synod archive retire: this endpoint is etcd or a proxy; connect to a member\n",
               stderr);
     } else if (code != EXIT_CODE_OK) {
         session_explain(session, &feed_report_method, code);

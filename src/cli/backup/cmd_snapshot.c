@@ -22,12 +22,11 @@ static const struct option flags[] = {
     {"mark-compacted", OPTION_BOOL,
      .help = "mark all history as compacted, so that watchers must read the keys again"},
     {"lease-checkpoints", OPTION_BOOL,
-     .help = "keep the remaining time of leases instead of their full TTL; rules out a rollback to "
-             "0.2.0"},
+     .help = "keep the remaining time of leases instead of their full TTL"},
     {"value-compression", OPTION_STRING, .preset = "auto", .hint = "MODE",
      .choice = compression_mode_name,
-     .help = "compress values while restoring, which needs less memory and rules out a rollback to "
-             "release 0.3.0. auto: if the backup has at least 256 MiB. on and lz4: always. This "
+     .help = "compress values while restoring, which needs less memory. "
+             "auto: if the backup has at least 256 MiB. on and lz4: always. This "
              "command compresses only with Zstandard; later writes follow the flag of synod serve. "
              "Use the same mode for all members"},
     {"root-password-hash-file", OPTION_STRING, .hint = "FILE",
@@ -236,12 +235,8 @@ static enum exit_code restore(const struct database *database, const struct opti
     print_safely(stdout, " into %s, at revision %" PRId64 ".\n", directory, restored.revision);
     print_consul_data(&restored);
     print_passwords(&restored, change.root_hash != NULL);
-    if (restored.compressed) {
+    if (restored.compressed)
         puts("Values are compressed. Restore all members with the same --value-compression.");
-        fputs("warning: compression raises the cluster version, so release 0.3.0 cannot run on "
-              "this data; to avoid that, pass --value-compression off here and to synod serve\n",
-              stderr);
-    }
     print_safely(stdout, "Start the member with:\nsynod serve --name %s --data-dir %s ...\n",
                  options_string(options, "name"), directory);
     return EXIT_CODE_OK;

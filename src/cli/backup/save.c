@@ -96,7 +96,7 @@ static bool find_current_member(struct session *session, uint64_t *ret_cluster)
 
 /* A diverged member serves snapshots but refuses this call, which moves the client to the next
  * endpoint. Unlike a read, the call also succeeds on a learner that exceeds its --max-staleness.
- * Other refusals are ignored, because etcd and earlier releases lack the method. */
+ * Other refusals are ignored, because etcd and proxies lack the method. */
 static enum exit_code skip_diverged(struct session *session, bool accept_diverged)
 {
     struct synod_task *task =

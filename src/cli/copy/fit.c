@@ -18,7 +18,7 @@ bool check_needs_root(const struct grpc_status *status)
            strstr(status->message, "until authentication is enabled") == NULL;
 }
 
-/* NULL after a failure, or if the target lacks the method. */
+/* NULL after a failure, or from etcd or a proxy, which lack some methods. */
 static const void *ask(struct import *import, const struct rpc_method *method)
 {
     if (import->code != EXIT_CODE_OK)
@@ -140,7 +140,7 @@ static void check_largest(struct import *import, uint64_t bytes, struct bytes na
                       advised);
     else if (limits == NULL && (import->check.only || bytes > REQUEST_BYTES_DEFAULT))
         check_finding(import, FINDING_WARNING, "request_size",
-                      "the request size was not checked, because this member does not report its "
+                      "the request size was not checked, because this server does not report its "
                       "limit: make sure that --max-request-bytes is at least %" PRIu64,
                       advised);
 }

@@ -127,10 +127,8 @@ static bool is_in_use(struct import *import, struct text *text)
     if (use.found)
         text_print(text, "this cluster has %s clients or sessions", protocol);
     else if (silent.text[0] != '\0' && (import->consul || !use.answered))
-        text_print(text,
-                   "the member %s is unreachable or runs an older release, so it may have %s "
-                   "clients",
-                   silent.text, protocol);
+        text_print(text, "the member %s is unreachable, so it may have %s clients", silent.text,
+                   protocol);
     return text->size > 0;
 }
 

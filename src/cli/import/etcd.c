@@ -85,7 +85,7 @@ static void grant_leases(struct copier *c, struct session *side, bool held)
     while (count > 0 && lease_is_reserved(list->leases[count - 1]->id))
         count--;
     for (size_t i = 0; i < count; i++) {
-        if (lease_is_reserved(list->leases[i]->id)) /* etcd and release 0.5 list them */
+        if (lease_is_reserved(list->leases[i]->id)) /* etcd lists them */
             continue;
         Etcdserverpb__LeaseGrantRequest *grant = arena_alloc(&c->import->arena, sizeof *grant);
         etcdserverpb__lease_grant_request__init(grant);

@@ -236,11 +236,7 @@ static bool source_is_target(struct live *l)
         return false;
     enum exit_code code = session_try(target, &rpc_import_clients, &request.base);
     const Synod__V1__ImportClientsResponse *response = session_response(target);
-    if (target->rpc.status.code == GRPC_UNIMPLEMENTED) {
-        check_finding(l->import, FINDING_WARNING, "not_checked",
-                      "this member's release cannot tell whether the source is this cluster: make "
-                      "sure that SOURCE leads to the old servers");
-    } else if (response == NULL) {
+    if (response == NULL) {
         import_note(l->import, target, code);
         import_explain(l->import, &rpc_import_clients, code);
     }

@@ -40,11 +40,6 @@ struct survey {
     size_t count;
 };
 
-static bool going(const struct survey *s)
-{
-    return s->import->code == EXIT_CODE_OK;
-}
-
 static void tally_if(struct tally *tally, bool applies, struct bytes path)
 {
     if (applies && tally->count++ == 0)
@@ -57,13 +52,8 @@ const Synod__V1__ReadNodesResponse *survey_read_nodes(struct import *import,
     if (import->code != EXIT_CODE_OK)
         return NULL;
     enum exit_code code = session_try(import->session, &rpc_read_nodes, &request->base);
-    if (import->session->rpc.status.code != GRPC_UNIMPLEMENTED) {
-        session_explain(import->session, &rpc_read_nodes, code);
-        import_note(import, import->session, code);
-    } else if (import->check.compares) {
-        import_fail(import, EXIT_CODE_FAILED,
-                    "this member's release cannot compare znodes: upgrade the cluster first");
-    }
+    session_explain(import->session, &rpc_read_nodes, code);
+    import_note(import, import->session, code);
     return session_response(import->session);
 }
 
@@ -280,10 +270,10 @@ bool survey_tree(struct import *import, const struct survey_source *source)
     import->check.compares = evidence.filled && import->check.only;
     record_load(import);
     const Synod__V1__ReadNodesResponse *settings = survey_read_nodes(import, &nothing);
-    if (!going(&s))
+    if (settings == NULL)
         return false;
-    s.packet_bytes_max = settings != NULL ? settings->packet_bytes_max : 0;
-    s.skips_acls = settings != NULL && settings->skips_acls;
+    s.packet_bytes_max = settings->packet_bytes_max;
+    s.skips_acls = settings->skips_acls;
     arena_init(&s.arena, cli_mem());
     import->state = "checking";
     source->walk(source->owner, &s);

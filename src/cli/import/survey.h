@@ -36,7 +36,7 @@ void survey_unreadable(struct survey *survey, struct bytes path);
 /* Returns whether the copy may begin. It also sets import->top. */
 bool survey_tree(struct import *import, const struct survey_source *source);
 
-/* NULL after a failure, or from a member that lacks the method. Valid until the next call. */
+/* NULL after a failure. Valid until the next call. */
 const Synod__V1__ReadNodesResponse *survey_read_nodes(struct import *import,
                                                       const Synod__V1__ReadNodesRequest *request);
 /* audit.c: adds what the cluster's nodes at the path say about the source. For --check, it also

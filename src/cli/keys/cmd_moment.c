@@ -8,7 +8,6 @@
 #include <time.h>
 
 #define YEAR_10000_S INT64_C(253402300800)
-#define OLD_MEMBER_SLACK_MS 70000 /* the largest --clock-uncertainty, and a failover */
 
 const struct rpc_method rpc_moment = {"/synod.v1.Clock/Moment",
                                       &synod__v1__moment_response__descriptor, NULL};
@@ -149,42 +148,6 @@ enum exit_code as_of_parse(const struct options *options, int64_t *ret_ms)
     return EXIT_CODE_OK;
 }
 
-/* The response has revision 0 if the member does not know. */
-static Synod__V1__MomentResponse try_asking(struct session *session,
-                                            const struct rpc_method *method,
-                                            const ProtobufCMessage *request)
-{
-    if (session_try(session, method, request) != EXIT_CODE_OK)
-        return (Synod__V1__MomentResponse){0};
-    return *(const Synod__V1__MomentResponse *)session_response(session);
-}
-
-/* A member before 0.5 names no candidates. The timestamps of its answer, of the next revision and
- * of the current one show the plainest signs of a wrong clock. Keeps the session's response. */
-static void guess_candidates(struct session *session, struct as_of *as_of)
-{
-    Synod__V1__MomentResponse *found = session_take_response(session);
-    Synod__V1__MomentRequest request = SYNOD__V1__MOMENT_REQUEST__INIT;
-    as_of->earliest = as_of->latest = as_of->revision;
-    if (found->uncertainty_ms > OLD_MEMBER_SLACK_MS &&
-        found->uncertainty_ms > as_of->time_ms - found->moment_ms) {
-        Synod__V1__AsOfRequest before = SYNOD__V1__AS_OF_REQUEST__INIT;
-        before.time_ms = found->moment_ms - 1;
-        int64_t revision = try_asking(session, &rpc_as_of, &before.base).revision;
-        as_of->earliest = revision > 0 ? revision : 1;
-    }
-    Synod__V1__MomentResponse last = try_asking(session, &rpc_moment, &request.base);
-    if (last.revision > as_of->revision) {
-        request.revision = as_of->revision + 1;
-        int64_t next_ms = try_asking(session, &rpc_moment, &request.base).moment_ms;
-        if (next_ms - OLD_MEMBER_SLACK_MS > last.moment_ms - last.uncertainty_ms ||
-            last.moment_ms - OLD_MEMBER_SLACK_MS > clock_ms())
-            as_of->latest = last.revision;
-    }
-    protobuf_c_message_free_unpacked(session_take_response(session), NULL);
-    session->rpc.response = &found->base;
-}
-
 enum exit_code as_of_ask(struct session *session, const struct options *options,
                          struct as_of *ret_as_of)
 {
@@ -199,10 +162,7 @@ enum exit_code as_of_ask(struct session *session, const struct options *options,
     const Synod__V1__MomentResponse *response = session_response(session);
     *ret_as_of = (struct as_of){request.time_ms, response->revision, response->earliest_revision,
                                 response->latest_revision, .compacted = response->compact_revision};
-    if (response->latest_revision == 0)
-        guess_candidates(session, ret_as_of);
-    else
-        ret_as_of->member_ahead_ms = response->member_clock_ms - request.client_clock_ms;
+    ret_as_of->member_ahead_ms = response->member_clock_ms - request.client_clock_ms;
     return code;
 }
 

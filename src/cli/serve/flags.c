@@ -267,8 +267,7 @@ const struct option serve_flags[] = {
      .help = "stderr (the default), stdout, systemd/journal, or files to append to; at most 8"},
 
     {"listen-consul-urls", OPTION_LIST, .group = "Consul clients", .hint = "URL,...",
-     .help = "URLs for Consul's HTTP API, such as http://127.0.0.1:8500 (https:// for TLS). Rules "
-             "out a rollback to a release without this API"},
+     .help = "URLs for Consul's HTTP API, such as http://127.0.0.1:8500 (https:// for TLS)"},
     {"listen-consul-dns", OPTION_LIST, .hint = "HOST:PORT,...",
      .help = "addresses for DNS queries about services and nodes, over UDP and TCP, such as "
              "127.0.0.1:8600"},

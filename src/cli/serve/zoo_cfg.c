@@ -174,7 +174,7 @@ bool serve_zoo_is_on(const struct serve *s, const char *name)
     return s->zoo_cfg != NULL && is_on(s->zoo_cfg, name);
 }
 
-/* 0.2 ignored it as a JVM option, and an upgrade must not turn ACLs off. */
+/* Only a line of zoo.cfg turns ACLs off, never a JVM option. */
 bool serve_zoo_skips_acls(const struct serve *s)
 {
     const struct property *at;

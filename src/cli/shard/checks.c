@@ -1,6 +1,5 @@
-/* Checks the source and the target cluster before a key prefix is moved (mover.h): their versions,
- * IDs and users, and that the target is unused. These are reads, so a refused move raises neither
- * cluster's version. */
+/* Checks the source and the target cluster before a key prefix is moved (mover.h): their IDs and
+ * users, and that the target is unused. These are reads, so a refused move changes nothing. */
 #include "cli/copy/preflight.h"
 #include "cli/copy/record.h"
 #include "cli/shard/mover.h"
@@ -21,16 +20,11 @@ static const char *user_flag(const struct mover *m, const struct session *side)
     return side == m->source ? "--user" : "--to-user";
 }
 
-const char *shard_unsupported(struct session *side, const struct grpc_status *status,
-                              bool *ret_etcd)
+const char *shard_unsupported(const struct grpc_status *status)
 {
-    *ret_etcd = false;
     if (status->error == ERROR_PROXY_REFUSES)
         return "is a proxy: use the addresses of the cluster's members";
-    (void)session_try(side, &rpc_health, &empty.base);
-    *ret_etcd = side->rpc.status.code == GRPC_UNIMPLEMENTED;
-    return *ret_etcd ? "is etcd, which has no shards: to migrate from it, use `synod import --live`"
-                     : "runs an older version of Synod: upgrade all of its members first";
+    return "is etcd, which has no shards: to migrate from it, use `synod import --live`";
 }
 
 /* Any of the endpoints may be dialled later, by this command or by a proxy. */
@@ -45,8 +39,7 @@ static void check_endpoints(struct mover *m, struct session *side, uint64_t id)
         const Synod__V1__ShardResponse *response = (void *)all[i].rpc.response;
         const char *problem = NULL;
         if (all[i].rpc.status.code == GRPC_UNIMPLEMENTED)
-            problem = "is a proxy, etcd or an older version of Synod: list only members, and "
-                      "upgrade all of them first";
+            problem = "is a proxy or etcd: list only members";
         else if (response != NULL && response->header != NULL && response->header->cluster_id != id)
             problem = "belongs to another cluster than the others: list the members of one cluster";
         if (response == NULL && problem == NULL && side == m->target)
@@ -70,7 +63,8 @@ static uint64_t identify(struct mover *m, struct session *side, bool etcd_allowe
     enum exit_code code = session_try(side, &rpc_shard_range, &request.base);
     bool etcd = false;
     if (side->rpc.status.code == GRPC_UNIMPLEMENTED) {
-        const char *problem = shard_unsupported(side, &side->rpc.status, &etcd);
+        const char *problem = shard_unsupported(&side->rpc.status);
+        etcd = side->rpc.status.error != ERROR_PROXY_REFUSES;
         if (!etcd || !etcd_allowed) {
             import_fail(&m->import, EXIT_CODE_FAILED, "the %s %s", name_of(m, side),
                         etcd && side == m->target ? "is etcd: it must be a Synod cluster"
@@ -104,24 +98,6 @@ void mover_identify(struct mover *m, bool etcd_allowed)
                     "the source and the target have the same cluster ID: name the new cluster as "
                     "the target, or create it with another --initial-cluster-token");
     m->copier.identity.cluster_id = m->source_id;
-}
-
-/* The target itself would refuse RECEIVE, but only after PREPARE has raised the source's version.
- */
-static void check_target_members(struct mover *m)
-{
-    struct roster roster;
-    (void)session_roster(m->target, &roster);
-    roster_settle(&roster);
-    roster_call(&roster, ROSTER_ALL, &rpc_shard_locate, &empty.base, PROBE_MS);
-    for (size_t i = 0; i < roster.count; i++) {
-        if (roster.members[i].rpc->status.code == GRPC_UNIMPLEMENTED)
-            check_finding(&m->import, FINDING_PROBLEM, "version",
-                          "the target's member at %s runs an older version of Synod: upgrade all "
-                          "members first",
-                          roster.members[i].contact->endpoint.text);
-    }
-    roster_close(&roster);
 }
 
 static void check_same_move(struct mover *m, const Synod__V1__ShardRecord *own)
@@ -158,8 +134,6 @@ void mover_check_target(struct mover *m)
             &m->import, FINDING_PROBLEM, "not_empty",
             "the target is not empty: it has had keys or leases, and two histories cannot "
             "be merged. Use a new cluster");
-    else
-        check_target_members(m);
     m->unused = !begun && !used;
     if (m->unused)
         record_check_none(&m->import);

@@ -98,12 +98,11 @@ enum exit_code shard_open_target(struct session *target, const struct options *o
 static enum exit_code call_shard(struct session *session, const struct rpc_method *method,
                                  const ProtobufCMessage *request)
 {
-    bool etcd;
     enum exit_code code = session_finish(
         session, method, session_start(session, method, request, SYNOD_CALL_REPEATABLE));
     if (session->rpc.status.code == GRPC_UNIMPLEMENTED)
         (void)fprintf(stderr, "synod %s: the server %s\n", session->command,
-                      shard_unsupported(session, &session->rpc.status, &etcd));
+                      shard_unsupported(&session->rpc.status));
     else
         session_explain(session, method, code);
     return code;

@@ -73,8 +73,7 @@ static void check_direct_clients(struct mover *m)
                       names + 2, list.truncated ? "..." : "");
     if (silent.text[0] != '\0' || later.text[0] != '\0')
         check_finding(&m->import, FINDING_WARNING, "not_checked",
-                      "the source's member %s is unreachable or runs an older release, so its "
-                      "direct clients are unknown",
+                      "the source's member %s is unreachable, so its direct clients are unknown",
                       silent.text[0] != '\0' ? silent.text : later.text);
 }
 

@@ -176,7 +176,6 @@ size_t mover_copy_leases(struct mover *m)
     if (well_formed(m, m->target, held)) {
         Synod__V1__ShardLeases wanted = m->from_etcd ? leases_of_etcd(m, &arena, list, held)
                                                      : *(const Synod__V1__ShardLeases *)list;
-        m->copied_all_leases = !bytes_is(bytes_pb(wanted.prefix), m->prefix);
         if (well_formed(m, m->source, &wanted)) {
             differing = write_difference(m, &arena, &wanted, held);
             m->leases_in_doubt = m->import.code != EXIT_CODE_OK;

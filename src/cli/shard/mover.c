@@ -335,11 +335,6 @@ enum exit_code mover_run(struct mover *m, const char *advice)
         if (!m->target->json && m->freezes > 0)
             printf("Writes paused for %" PRIu64 " ms%s.\n", m->import.pause_ms,
                    m->freezes > 1 ? ", and perhaps in earlier attempts too" : "");
-        if (m->copied_all_leases)
-            (void)fputs(
-                "warning: the source runs an older version of Synod, so some leases may now "
-                "be in both clusters. Run `synod shard repair` with the same arguments.\n",
-                stderr);
         (void)fputs(advice, m->target->json ? stderr : stdout);
         return code;
     }

@@ -59,7 +59,6 @@ struct mover {
     bool ttls_queried;
     struct buffer named_leases;  /* int64_t */
     bool leases_in_doubt;        /* a SetLeases of this attempt may still be applied */
-    bool copied_all_leases;      /* an older member has also listed those that do not move */
     bool unbegun;                /* --abort has found nothing to abort */
     bool unused;                 /* the checks have just found the target new and empty */
     struct record_leases lifted; /* the target's records of finished imports, until they are back */
@@ -126,8 +125,7 @@ void mover_identify(struct mover *m, bool etcd_allowed);
 /* The target must be unused or already part of this move, and pass the checks of preflight.h. */
 void mover_check_target(struct mover *m);
 /* For a side that has answered a Shard call with UNIMPLEMENTED: what it is, and what to do. */
-const char *shard_unsupported(struct session *side, const struct grpc_status *status,
-                              bool *ret_etcd);
+const char *shard_unsupported(const struct grpc_status *status);
 
 /* --- hazards.c: what a split would do to clients ---------------------------------------------- */
 

@@ -41,8 +41,7 @@ static const struct options_spec spec = {
         "Keys with a lease or session, and Consul's locks and semaphores, are skipped.\n"
         "So are Kubernetes' Lease objects, unless PREFIX is within /registry/leases/, and a\n"
         "prefix that has moved to another shard.\n"
-        "A compacted time needs --from (see synod help archive). Without --from, --as-of\n"
-        "raises the cluster version to at least 3, which every release since 0.2.0 can run.\n"
+        "A compacted time needs --from (see synod help archive).\n"
         "Exit codes: 0 success, 1 conflicts or an error, 2 usage error, 4 cannot connect\n"
         "(nothing was written), 5 lost the cluster while writing (run the printed command).\n",
     .examples = "  synod undo config/ --as-of 10m            show what would change\n"

@@ -65,10 +65,8 @@ static void open_keys(struct undo *undo)
     const Synod__V1__ConsulKeyDetails *details = session_response(undo->session);
     if (code == EXIT_CODE_OK && details->latest_index != 0) {
         undo->revision = details->latest_index;
-    } else if (code == EXIT_CODE_OK || undo->session->rpc.status.code == GRPC_NOT_FOUND) {
-        fputs("synod undo: this member does not serve Consul's API, or runs an older release: "
-              "check --endpoints\n",
-              stderr);
+    } else if (code == EXIT_CODE_OK) {
+        fputs("synod undo: this member does not serve Consul's API: check --endpoints\n", stderr);
         undo->code = EXIT_CODE_FAILED;
     } else {
         undo_fail(undo, code);

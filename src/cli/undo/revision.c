@@ -9,12 +9,10 @@
 #define RAISED_MS 10000 /* a larger uncertainty is worth explaining */
 #define SKEW_MS 60000
 
-/* Has moment_ms 0 if the timestamp is unknown, also to etcd. An older member refuses this request,
- * unless `may_raise` allows it to raise the cluster version. */
-static Synod__V1__MomentResponse peek(struct session *session, int64_t revision, bool may_raise)
+/* Has moment_ms 0 if the timestamp is unknown, also to etcd. */
+static Synod__V1__MomentResponse peek(struct session *session, int64_t revision)
 {
     Synod__V1__MomentRequest request = SYNOD__V1__MOMENT_REQUEST__INIT;
-    request.revision = may_raise ? revision : INT64_MAX;
     request.peek_revision = revision;
     if (session_try(session, &rpc_moment, &request.base) != EXIT_CODE_OK)
         return (Synod__V1__MomentResponse){0};
@@ -23,7 +21,7 @@ static Synod__V1__MomentResponse peek(struct session *session, int64_t revision,
 
 static void print_candidate(struct session *session, int64_t revision)
 {
-    Synod__V1__MomentResponse found = peek(session, revision, true);
+    Synod__V1__MomentResponse found = peek(session, revision);
     fprintf(stderr, "  %-10" PRId64 " %s", revision,
             found.moment_ms > 0 ? format_utc((uint64_t)found.moment_ms).text : "unknown");
     if (found.moment_ms > 0 && found.uncertainty_ms > RAISED_MS) {
@@ -102,7 +100,7 @@ enum exit_code undo_find_revision(struct undo *undo)
         refuse(undo, &as_of);
         return EXIT_CODE_FAILED;
     }
-    Synod__V1__MomentResponse found = peek(undo->session, as_of.revision, by_time);
+    Synod__V1__MomentResponse found = peek(undo->session, as_of.revision);
     if (session_exit_code(&undo->session->rpc.status) == EXIT_CODE_UNREACHABLE) {
         undo_fail(undo, EXIT_CODE_UNREACHABLE); /* rather than wait for the timeout again */
         return EXIT_CODE_UNREACHABLE;

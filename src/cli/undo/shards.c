@@ -5,7 +5,7 @@
 
 #include <synod_shard.pb-c.h>
 
-/* NULL after a failure, as at etcd and at releases without shards. */
+/* NULL after a failure, as at etcd. */
 static const Synod__V1__ShardResponse *list_records(struct undo *undo)
 {
     static const struct rpc_method list = {"/synod.v1.Shard/List",

@@ -4,8 +4,7 @@
 
 #include "front/consul/api.h"
 
-/* An agent puts this and its node's name before the path of a request that concerns the node. A
- * member of an earlier release would ignore a header, but answers such a path with 404. */
+/* An agent puts this and its node's name before the path of a request that concerns the node. */
 #define AGENT_PATH_PREFIX "/v1/synod/node/"
 #define AGENT_TTL_MS 10000U
 /* A renewal gets this status if a member has the name. The agent then adds the suffix. */

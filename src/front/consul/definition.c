@@ -176,7 +176,7 @@ static struct bytes decode_tagged(struct decoder *d, json_t *object, bool agent,
     for (const char **name = decode_names(d, map); *name != NULL; name++) {
         json_t *one = decode_as(d, json_object_get(map, *name), JSON_OBJECT, "TaggedAddresses");
         if (has_listeners && bytes_begin(bytes_text(*name), bytes_text(CONSUL_TAGGED_PREFIX)))
-            continue; /* a copy of them, read from a member of an earlier release */
+            continue; /* Ports and SocketPath replace it */
         add_tagged(d, &list, bytes_text(*name), decode_string(d, one, "Address"),
                    decode_number(d, one, "Port", UINT16_MAX));
     }
@@ -359,18 +359,6 @@ static void store_as_grpc(struct decoder *d, json_t *object, struct bytes addres
     definition->failures |= CONSUL_GRPC_FAILURES_OFFSET;
 }
 
-/* A gRPC check must not inherit an empty output from a check that it replaces (target.h). */
-static void give_first_output(const struct query *query, const struct consul_node *caller,
-                              struct consul_check *check)
-{
-    struct consul_check old;
-    check->output = bytes_text(CONSUL_GRPC_FIRST_OUTPUT);
-    if (consul_check(query_machine(query), caller->name, check->id, &old) && old.output.size == 0) {
-        check->status = old.status;
-        check->keeps_status = false;
-    }
-}
-
 static void decode_probe(struct decoder *d, json_t *object, struct consul_definition *definition)
 {
     struct bytes url = decode_string(d, object, "HTTP");
@@ -437,8 +425,6 @@ static bool decode_check(struct decoder *d, json_t *object, const struct consul_
         return decode_refuse(d, ERROR_400, bad_status);
     if (is_for_agent(d) ? consul_is_liveness(check->id) : bytes_is(check->id, CONSUL_AGENT_CHECK))
         return decode_refuse_with(d, ERROR_400, CONSUL_RESERVED_ERROR, check->id);
-    if (consul_is_grpc(definition) && !is_for_agent(d))
-        give_first_output(d->query, caller, check);
     return (definition->target.size == 0 || target_allowed(d, check)) &&
            (consul_check_valid(check) || refuse_size(d));
 }

@@ -14,11 +14,9 @@
 /* Marks the requests of probes. The API refuses such writes, because their address is a member's.
  */
 #define CONSUL_PROBE_HEADER "X-Synod-Health-Check"
-/* A definition stores DisableRedirects as that header with this value. Releases that follow no
- * redirects just send it. */
+/* A definition stores DisableRedirects as that header with this value. */
 #define CONSUL_NO_REDIRECTS "no-redirects"
-/* A definition stores FailuresBeforeWarning as this header. Only releases that lack the threshold
- * send it. */
+/* A definition stores FailuresBeforeWarning as this header. */
 #define CONSUL_WARNING_HEADER "X-Synod-Failures-Before-Warning"
 
 /* An IPv4 address is stored as ::ffff:a.b.c.d. */
@@ -57,14 +55,11 @@ void consul_guard_explain(const struct consul_guard *guard,
                           const struct consul_definition *definition, const char *host,
                           struct text *text);
 
-/* A gRPC check is stored as a TCP check with the target grpc[s]://HOST:PORT[/SERVICE], so that the
- * format of checks stays the same. A member without gRPC checks cannot parse that target, so its
- * probes fail without a connection. It reports a failure of its own only if the check has no output
- * or the threshold is reached. So the check starts with an output, and `failures` has an offset. */
+/* A gRPC check is stored as a TCP check with the target grpc[s]://HOST:PORT[/SERVICE], and with
+ * this offset in `failures`. */
 #define CONSUL_GRPC_FAILURES_OFFSET (UINT32_C(1) << 31)
+/* A stored check may have this output before its first probe. */
 #define CONSUL_GRPC_FIRST_OUTPUT "The gRPC check has not run yet"
-/* Begins the output of a real probe, which replaces any other output at once. */
-#define CONSUL_GRPC_LABEL "gRPC check "
 
 bool consul_is_grpc(const struct consul_definition *definition);
 

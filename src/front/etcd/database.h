@@ -47,7 +47,7 @@ enum status database_status(const struct database *database, struct text *error,
 struct database_change {
     int64_t bump;            /* added to the revision */
     bool mark_compacted;     /* compact at the new revision, so that watchers must list again */
-    bool lease_checkpoints;  /* load RemainingTTL, which needs cluster version 4 */
+    bool lease_checkpoints;  /* load RemainingTTL */
     const char *compression; /* auto, on or off; NULL: auto */
     const char *root_hash;   /* replaces the password hash of root, if it exists; may be NULL */
 };

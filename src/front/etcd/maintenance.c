@@ -311,8 +311,8 @@ static void call_downgrade(struct call *call, const void *message)
     } else {
         call_fail_text(call, GRPC_FAILED_PRECONDITION,
                        "synod: etcd cannot open this cluster's data directories. To move to etcd, "
-                       "save a snapshot and restore it with etcdutl. To roll back to an older "
-                       "synod, restart the members with it one at a time");
+                       "save a snapshot and restore it with etcdutl. To roll back to the previous "
+                       "release of Synod, restart the members with it one at a time");
     }
 }
 

@@ -130,9 +130,9 @@ static void call_list(struct call *call, struct bytes message)
 }
 
 /* The lease's ID marks it as the prefix's, so the source would stop renewing it after the move. But
- * its keys are outside the prefix, so the target would not get it. FREEZE cannot check marks:
- * members of earlier releases ignore them, and must compute the same state. So the listing of
- * leases fails instead, which `synod shard split` requests before and during the freeze. */
+ * its keys are outside the prefix, so the target would not get it. FREEZE cannot check marks,
+ * because a logged FREEZE must keep its result. So the listing of leases fails instead, which
+ * `synod shard split` requests before and during the freeze. */
 static void refuse_torn_lease(struct call *call, int64_t id)
 {
     char text[256];

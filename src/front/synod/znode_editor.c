@@ -1,6 +1,6 @@
 /* Changes znodes for the dashboard. A request opens a session, writes, and closes it, as a
- * ZooKeeper client would. So watches, quotas and ACLs work as usual, and members of every release
- * can apply it. If the call is cancelled in between, the session expires.
+ * ZooKeeper client would. So watches, quotas and ACLs work as usual. If the call is cancelled
+ * in between, the session expires.
  *
  * No operation in the log can compare a czxid. A request with one is therefore *guarded*: the
  * member compares it locally, and the write takes effect only if the tree has not changed since. A

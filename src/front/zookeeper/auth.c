@@ -79,8 +79,7 @@ void zk_auth_init(struct zk_client *client)
     /* A Unix socket has no address. */
     if (strpbrk(session->remote, ".:") != NULL && add_id(client, "ip", address))
         client->schemes |= SCHEME_IP;
-    /* Stored ACLs have either spelling, and members of earlier releases know only OpenSSL's. An
-     * `auth` ACL gets both, so it also works through those members and after a rollback. */
+    /* Stored ACLs have Java's or OpenSSL's spelling, so the client gets both identities. */
     if (session->subject.size > 0 &&
         !bytes_begin(session->openssl_subject, bytes_text(SASL_PREFIX)) &&
         add_proved(client, "x509", session->subject, client->front->config.super_x509) &&
@@ -102,9 +101,9 @@ void zk_auth_release(struct zk_client *client)
 
 /* --- SASL identities ------------------------------------------------------------------------- */
 
-/* The state machine validates ACLs and expands `auth` when it applies a write, and members of all
- * releases must agree on the result. So sasl:NAME is stored as x509:sasl=NAME, which all of them
- * accept, expand and compare. No certificate has such a subject: "sasl" is no attribute type. */
+/* The state machine validates ACLs and expands `auth` when it applies a write, and has no scheme
+ * sasl. So sasl:NAME is stored as x509:sasl=NAME.
+ * No certificate has such a subject: "sasl" is no attribute type. */
 static struct znode_id stored_id(struct arena *arena, struct bytes name)
 {
     size_t size = strlen(SASL_PREFIX) + name.size;

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #define FIRST_SLOT 1u
-/* A smaller backup is restored as earlier releases do, and the new cluster compresses it itself. */
+/* A smaller backup is restored uncompressed, and the new cluster compresses it itself. */
 #define COMPRESSED_FROM_BYTES (UINT64_C(256) * 1024 * 1024)
 #define TERM_MAX (UINT64_C(1) << 61) /* of a backup; with any bump, the term fits 63 bits */
 #define SLICE_FRAMING 64U            /* more than the file adds to each slice of a snapshot */

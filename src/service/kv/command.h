@@ -86,7 +86,7 @@ struct command_expire {
 #define EXPIRE_PAYLOAD(...) PAYLOAD_OF(struct command_expire, {__VA_ARGS__})
 COMMAND_PAYLOAD_FITS(struct command_expire);
 
-/* Call after loading a backup. If it has lease checkpoints, this raises the cluster version. */
+/* Call after loading a backup. Selects a snapshot format that holds its lease checkpoints. */
 void leases_adopt_checkpoints(struct machine *machine);
 
 #endif

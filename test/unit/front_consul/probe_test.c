@@ -224,10 +224,9 @@ static void locations_are_resolved(void **state)
     }
 }
 
-/* A member without gRPC checks sees a TCP check, and takes `failures` as it is stored. */
-static void grpc_checks_are_inert_as_tcp_checks(void **state)
+static void grpc_checks_are_stored_as_tcp_checks(void **state)
 {
-    struct consul_check check = {.output = bytes_text(CONSUL_GRPC_LABEL "h:1/a/b: success"),
+    struct consul_check check = {.output = bytes_text("gRPC check h:1/a/b: success"),
                                  .definition = {.type = CONSUL_CHECK_TCP,
                                                 .target = bytes_text("grpcs://h:1/a/b"),
                                                 .failures = CONSUL_GRPC_FAILURES_OFFSET + 2}};
@@ -250,7 +249,7 @@ int main(void)
         cmocka_unit_test(requests_follow_the_definition),
         cmocka_unit_test(failures_warn_between_the_thresholds),
         cmocka_unit_test(locations_are_resolved),
-        cmocka_unit_test(grpc_checks_are_inert_as_tcp_checks),
+        cmocka_unit_test(grpc_checks_are_stored_as_tcp_checks),
         cmocka_unit_test(malformed_targets_are_refused),
         cmocka_unit_test(the_guard_allows_the_origin_and_listed_networks),
         cmocka_unit_test(roles_follow_the_state),

@@ -107,7 +107,7 @@ static void call(struct copy *c, const struct rpc_method *method, const Protobuf
     const struct grpc_status *status = &session->rpc.status;
     import_explain(c->import, method, c->import->code);
     if (status->code == GRPC_UNIMPLEMENTED)
-        fputs("--endpoints must name a Synod cluster that supports Consul's API.\n", stderr);
+        fputs("--endpoints must name members of a Synod cluster.\n", stderr);
     else if (import_too_large(c->import) && c->batch_count > 0)
         print_safely(stderr,
                      "The request that ends with the key %.*s has %zu bytes. Raise "

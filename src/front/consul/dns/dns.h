@@ -29,7 +29,7 @@ struct bytes consul_dns_answer(struct consul_dns *dns, struct bytes packet, bool
 /* The same without instances that have a warning, as with Consul's dns_config.only_passing. */
 struct bytes consul_dns_answer_passing(struct consul_dns *dns, struct bytes packet, bool over_tcp,
                                        struct bytes user);
-/* A member confirms ?passing with this header, because an earlier release ignores the parameter. */
+/* A member confirms ?passing with this header, which agents of release 0.7 require. */
 #define DNS_PASSING_HEADER "X-Synod-Only-Passing"
 
 /* A query that waits for its response. */

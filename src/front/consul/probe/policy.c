@@ -80,8 +80,6 @@ bool probe_worth_reporting(const struct consul_check *check, enum probe_role rol
         return settled && role != PROBE_ROLE_SECOND;
     if (report->status != check->status || check->suspect != 0)
         return true;
-    if (consul_is_grpc(definition) && !bytes_begin(check->output, bytes_text(CONSUL_GRPC_LABEL)))
-        return bytes_begin(report->output, bytes_text(CONSUL_GRPC_LABEL));
     /* Only the first prober updates the output, or the two would take turns. */
     return role != PROBE_ROLE_SECOND && !bytes_equal(report->output, check->output) &&
            (check->output.size == 0 || now_ms >= history->output_ms);

@@ -223,14 +223,7 @@ static enum probe_role load(const struct task *task, struct consul_check *ret_ch
     if (!consul_check(machine, task->node, task->id, ret_check) ||
         ret_check->definition.type < CONSUL_CHECK_HTTP)
         return PROBE_ROLE_NONE;
-    const struct consul_definition *definition = &ret_check->definition;
-    struct bytes address = bytes_text(task->prober->context.guard->member_address);
-    enum probe_role role =
-        probe_role(ret_check, consul_probers(machine, ret_check), task->prober->self);
-    /* The assigned members may run a release without gRPC checks, so all others probe too. */
-    bool helps = role == PROBE_ROLE_NONE && consul_is_grpc(definition) &&
-                 (!definition->pinned || consul_at_origin(definition, address));
-    return helps ? PROBE_ROLE_SECOND : role;
+    return probe_role(ret_check, consul_probers(machine, ret_check), task->prober->self);
 }
 
 /* --- Following the replicated state ----------------------------------------------------------- */

@@ -91,7 +91,7 @@ void probe_label(const struct consul_definition *definition, const struct consul
     const uint8_t *colon =
         credentials.size > 0 ? memchr(credentials.data, ':', credentials.size) : NULL;
     if (consul_is_grpc(definition)) {
-        text_add(text, CONSUL_GRPC_LABEL);
+        text_add(text, "gRPC check ");
         url = bytes_from(url, (size_t)(target->authority.data - url.data));
     } else if (definition->type == CONSUL_CHECK_TCP) {
         text_add(text, "TCP connect ");

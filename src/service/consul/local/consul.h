@@ -36,8 +36,8 @@ void consul_observe_instances(struct replica *replica,
                               void (*observer)(void *owner, const struct consul_event *event),
                               void *owner);
 
-/* From now on, keeps this member registered as a node with the service "consul". The first
- * heartbeat raises the cluster version. Call it at most once. The arguments are copied. */
+/* From now on, keeps this member registered as a node with the service "consul".
+ * Call it at most once. The arguments are copied. */
 void consul_announce(struct replica *replica, struct bytes name, struct bytes address,
                      uint16_t port);
 
