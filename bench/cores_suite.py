@@ -14,7 +14,7 @@ import suites
 from large_suite import MB, VALUE, Figures
 from lists_suite import PAGE, fill_pods
 from table import Table
-from tls_test import Authority
+from tls_setup import Authority
 
 FRONT_THREADS = 2
 CONNECTIONS = 8

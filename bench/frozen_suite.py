@@ -10,9 +10,8 @@ import cluster
 import etcd_api as api
 import http2
 import suites
-from frozen_clients_test import WATCH, call, frames, freeze, watch_of
-from prompt_readers_test import QUOTA
-from stalled_crowd_test import peak_resident
+from member_process import peak_resident
+from slow_readers import QUOTA, WATCH, call, frames, freeze, watch_of
 from table import Table
 
 CROWDS = (120, 1000)

@@ -14,7 +14,7 @@ import cluster
 import consul_programs
 import large_suite
 import suites
-from kubernetes_test import CORE, EXAMPLE, TOKEN, Kubernetes, Storage, example_flags, execute, with_members
+from kube_apiserver import CORE, EXAMPLE, TOKEN, Kubernetes, Storage, example_flags, execute, with_members
 from table import Table
 
 KUBERNETES = "1.34.3"

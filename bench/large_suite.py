@@ -21,7 +21,7 @@ import meter
 import suites
 import systems
 from table import Table
-from tls_test import Authority, peer_flags
+from tls_setup import Authority, peer_flags
 
 MB = 10**6
 VALUE = 10_000

@@ -17,7 +17,7 @@ import overload_suite
 import suites
 from large_suite import MB, VALUE, Figures, Samples
 from table import Table
-from tls_test import Authority
+from tls_setup import Authority
 
 PAGE = 500
 CLIENTS = (1, 8)

@@ -10,7 +10,7 @@ import systems  # isort: skip (it puts the test harness on the path)
 import cluster
 import etcd_api as api
 import suites
-from regions_test import THREE
+from region_links import THREE
 from table import Table
 
 SITES = ("m1", "m2", "m3")

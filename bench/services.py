@@ -6,7 +6,7 @@ import statistics
 import subprocess
 import time
 
-import failover_test
+import leader_loss
 import generators
 import resp
 import systems
@@ -82,7 +82,7 @@ def failover(run, options):
         ("signal", "signal to the leader", ""), ("median", "median (ms)", ",.0f"), ("lowest", "shortest (ms)", ",.0f"),
         ("highest", "longest (ms)", ",.0f"), ("prompt", "trials within 400 ms", "d"), ("count", "trials", "d")])
     system = systems.start(run, "synod")
-    for number, pauses in failover_test.lose_leaders(system.cluster, 5 * options.rounds, 7 * options.rounds - 1).items():
+    for number, pauses in leader_loss.lose_leaders(system.cluster, 5 * options.rounds, 7 * options.rounds - 1).items():
         table.add(signal=signal.Signals(number).name, median=1000 * statistics.median(pauses), lowest=1000 * min(pauses),
                   highest=1000 * max(pauses), prompt=sum(pause <= 0.4 for pause in pauses), count=len(pauses))
     system.stop()

@@ -1,8 +1,10 @@
-"""The ruff, mypy and shellcheck steps of script/lint.
+"""The ruff, mypy and shellcheck steps of script/lint, and its rules for system tests.
 
-They check every Python or shell file, tracked or not, that script/lint_exempt.txt does not list. None of them reads the git history.
+The three steps check every Python or shell file, tracked or not, that script/lint_exempt.txt does not list.
+None of them reads the git history.
 """
 
+import ast
 import os
 import re
 import shutil
@@ -10,6 +12,7 @@ import subprocess
 from collections.abc import Iterable, Iterator
 
 EXEMPT = "script/lint_exempt.txt"
+RUNS = "test/system/runs.txt"
 PYTHON = (r".*\.pyi?", r"python[\d.]*")
 SHELL = (r".*\.(sh|bash)", r"(ba|da|k)?sh")
 
@@ -83,3 +86,46 @@ def mypy(paths: Iterable[str]) -> Iterator[str]:
 def shellcheck(paths: Iterable[str]) -> Iterator[str]:
     yield from stale_exemptions("shellcheck")
     yield from run_tool("shellcheck", ["/usr/bin/shellcheck", "--external-sources", "--format=gcc"], checked(paths, SHELL))
+
+
+def system_test_paths() -> dict[str, str]:
+    """Maps each test in RUNS to its file, which is in the folder of its first label."""
+    paths, area = {}, ""
+    with open(RUNS, encoding="utf-8") as file:
+        for line in file:
+            if heading := re.match(r"\[(\w+)", line):
+                area = heading[1]
+            elif run := re.match(r"\w+ +(\w+)", line):
+                paths[run[1]] = f"test/system/{area}/{run[1]}.py"
+    return paths
+
+
+def imports(path: str) -> Iterator[tuple[int, str]]:
+    """Yields the line and the module of each import."""
+    with open(path, "rb") as file:
+        tree = ast.parse(file.read(), path)
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            yield from ((node.lineno, alias.name) for alias in node.names)
+        elif isinstance(node, ast.ImportFrom) and node.module:
+            yield node.lineno, node.module
+
+
+def system_tests(paths: Iterable[str]) -> Iterator[str]:
+    """Each system test is listed in RUNS and is in its area's folder, and nothing imports it."""
+    tests = system_test_paths()
+    for path in paths:
+        if not path.endswith(".py"):
+            continue
+        name = os.path.basename(path).removesuffix(".py")
+        if path.startswith("test/system/"):
+            if name in tests and path != tests[name]:
+                yield f"{path}:1: text: {RUNS} lists this test in another area; move it to {tests[name]}"
+            elif name not in tests and name.endswith("_test"):
+                yield f"{path}:1: text: nothing runs this test; give it a line in {RUNS}"
+        try:
+            for number, module in imports(path):
+                if module.rpartition(".")[2] in tests:
+                    yield f"{path}:{number}: text: {module} is a test; move the shared code to test/system/lib"
+        except SyntaxError as error:
+            yield f"{path}:{error.lineno}: text: {error.msg}"

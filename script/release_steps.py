@@ -12,7 +12,7 @@ from collections.abc import Set as AbstractSet
 ANY = "any change"  # a label that every change touches
 EVERY_AREA = "every area"  # what a file touches if no area claims it
 AREAS = pathlib.Path("test/areas.txt")
-CITATION = re.compile(r'test/system/(\w+)\.py(?: "([^"]*)")?\)')
+CITATION = re.compile(r'test/system/\w+/(\w+)\.py(?: "([^"]*)")?\)')
 
 
 @dataclasses.dataclass(frozen=True)
@@ -32,17 +32,23 @@ def output(*command: str) -> str:
 
 
 @functools.cache
+def files_of(module: str) -> list[str]:
+    """The source of a test, module or package in one of the folders of test/system."""
+    return glob.glob(f"test/system/*/{module}.py") + glob.glob(f"test/system/*/{module}/*.py")
+
+
+@functools.cache
 def named_by(file: str) -> list[str]:
     """The modules of test/system that a file imports or starts, and the pages that it reads."""
     text = pathlib.Path(file).read_text(encoding="utf-8") if file.endswith(".py") and pathlib.Path(file).exists() else ""
     modules = re.findall(r"(?m)^ *(?:from|import) (\w+)", text) + re.findall(r'(\w+)\.py"', text)
-    files = [file for module in modules for file in glob.glob(f"test/system/{module}/*.py") or [f"test/system/{module}.py"]]
+    files = [file for module in modules for file in files_of(module)]
     return files + re.findall(r'"([\w/-]+\.md)"', text)
 
 
 def own_files(name: str, words: list[str]) -> frozenset[str]:
     files = [f"test/unit/{module}/{stem}.c" for module, stem in re.findall(r"^\w+\.(\w+)\.(\w+)", name)]
-    files += [f"test/system/{word}.py" for word in words if word.isidentifier()]
+    files += [file for word in words if word.isidentifier() for file in files_of(word)]
     for file in files:  # also visits those that it adds
         files += set(named_by(file)) - set(files)
     return frozenset(files)

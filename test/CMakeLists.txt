@@ -101,7 +101,7 @@ if(TARGET synod_consensus)
         ${PROJECT_SOURCE_DIR}/lab/learn/stories)
 endif()
 
-# For test/system/library_test.py. Archives, where they exist, are linked so that their allocations can be made to fail too.
+# For test/system/library/library_test.py. Archives, where they exist, are linked so that their allocations can be made to fail too.
 file(GLOB examples CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/examples/c/*.c)
 add_custom_target(library_programs)
 add_library(starve OBJECT system/library/starve.c)
@@ -180,5 +180,5 @@ else() # script/check compiles them, and clang-tidy finds them in compile_comman
 endif()
 
 if(SYNOD_SANITIZE STREQUAL "thread")
-    target_sources(synod PRIVATE system/tsan_close.c)
+    target_sources(synod PRIVATE system/lib/tsan_close.c)
 endif()

@@ -8,16 +8,20 @@ so that both roles move. No program is restarted or unsealed again.
 """
 import contextlib
 import json
+import os
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import agent_secured
 import cluster
 import consul_clients
 import consul_cluster
-import consul_discovery_test as discovery
-import consul_patroni_test as patroni
+import consul_patroni as patroni
 import consul_programs
-import consul_vault_test as vault
+import consul_traefik as discovery
+import consul_vault as vault
 from consul_clients import Loop, eventually
 
 check = vault.check = patroni.check = cluster.Checks()

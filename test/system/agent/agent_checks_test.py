@@ -11,11 +11,14 @@ import pathlib
 import signal
 import ssl
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_network
-from agent_test import Agent, members
-from consul_checks_test import Mock, must_register, reaches
+from agents import Agent, members
+from health_checks import Mock, must_register, reaches
 
 FIRST, SECOND, FOREIGN = "10.9.0.1", "10.9.0.2", "10.9.0.3"
 SCRIPTS = {  # the command; the status; the start and the end of the output

@@ -6,7 +6,11 @@ next holder's child starts. Each host is a set of namespaces, and has no route t
 """
 import functools
 import json
+import os
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_network

@@ -2,21 +2,25 @@
 """How `synod agent` reaches the members: TLS names, tokens, learned members, settings that steer traffic, metrics and alerts."""
 import http.server
 import json
+import os
 import pathlib
 import re
 import shutil
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
 import production
-import tls_test
-from agent_files_test import Agent
-from consul_tokens_test import Admin
+import tls_setup
+from agent_from_files import Agent
+from consul_admin import Admin
 
 RULES = pathlib.Path(cluster.ROOT, "packaging/monitoring/agent-rules.yml")
 
@@ -282,9 +286,9 @@ def departures(run, check):
 
 def consuls_certificates(run, check):
     """The certificate has only Consul's name. The catalog has each member's port without TLS."""
-    authority = tls_test.Authority(run.folder, "agent-ca")
-    tls_test.openssl("req", "-x509", *authority.fresh_key("server"), "-subj", "/CN=server", "-CA", authority.path, "-CAkey", authority.key,
-                     "-addext", "subjectAltName=DNS:server.west.consul", "-out", authority.file("server"))
+    authority = tls_setup.Authority(run.folder, "agent-ca")
+    tls_setup.openssl("req", "-x509", *authority.fresh_key("server"), "-subj", "/CN=server", "-CA", authority.path, "-CAkey", authority.key,
+                      "-addext", "subjectAltName=DNS:server.west.consul", "-out", authority.file("server"))
     plain, secure = run.take_ports(2)
     member = cluster.Cluster(run, 1, ["--listen-consul-urls", f"http://127.0.0.1:{plain},https://127.0.0.1:{secure}",
                                       "--consul-datacenter=west", "--cert-file", authority.file("server"),
@@ -306,7 +310,7 @@ def consuls_certificates(run, check):
         agent.start(f"--join=127.0.0.1:{secure}", *flags).wait_log("set --tls-server-name")
         check.equal("another name is refused", agent.metrics()["connected"], 0)
         agent.stop()
-    agent.write("a.hcl", f'ca_file = "{tls_test.Authority(run.folder, "other-ca").path}"')
+    agent.write("a.hcl", f'ca_file = "{tls_setup.Authority(run.folder, "other-ca").path}"')
     agent.start(f"--join=127.0.0.1:{secure}", "--tls-server-name=server.west.consul").wait_log("--cacert or ca_file")
     agent.stop()
     member.kill()

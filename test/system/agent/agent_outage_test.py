@@ -1,18 +1,22 @@
 #!/usr/bin/python3
 """`synod agent` without a quorum, and what it does with unknown services, overridden tags and reloads."""
 import json
+import os
 import pathlib
 import signal
+import sys
 import threading
 import time
 import types
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-from agent_test import TTL_CHECK, Agent, listener, members
+from agents import TTL_CHECK, Agent, listener, members
 from cluster import wait_until
-from consul_tokens_test import Admin
+from consul_admin import Admin
 
 
 def services(http, node="host"):

@@ -12,8 +12,8 @@ import ssl
 import cluster
 import consul_cluster
 import consul_programs
+from consul_admin import Admin
 from consul_clients import Program, write
-from consul_tokens_test import Admin
 
 SERVER_NAME = "server.dc1.consul"
 ADDRESS = "127.0.0.3"  # of the members' HTTPS ports; their certificates name only SERVER_NAME, localhost and 127.0.0.1

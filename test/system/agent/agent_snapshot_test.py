@@ -11,15 +11,17 @@ import os
 import pathlib
 import signal
 import subprocess
+import sys
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import consul_cluster
-from agent_test import PORTS, Agent, members
-from consul_snapshot_test import VALUE, VALUES, consul
-from consul_tokens_test import Admin
-from tls_test import Authority
+from agents import PORTS, Agent, members
+from consul_admin import VALUE, VALUES, Admin, consul
+from tls_setup import Authority
 
 
 def is_sanitized(run):

@@ -5,10 +5,14 @@
  - An agent finds the member that has kept running, and passes on the errors if there is none.
  - The age includes the time for which a member was frozen."""
 import concurrent.futures
+import os
 import re
 import signal
 import subprocess
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster

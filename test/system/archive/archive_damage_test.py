@@ -3,7 +3,10 @@
 import json
 import os
 import pathlib
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import cluster

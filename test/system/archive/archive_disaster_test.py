@@ -6,16 +6,19 @@ import pathlib
 import shutil
 import signal
 import subprocess
+import sys
 import time
 
-import archive_replay_test as replay
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
+import archive_exports as replay
 import archives
 import cluster
 import fixture
 import fixture_data
+import releases
 import s3_mock
-import upgrade_test
-from archive_run_test import put
+from archive_exports import put
 
 
 def changing_members(run, check):
@@ -199,7 +202,7 @@ def restores_and_a_wipe(run, check):
 
 def rollback(run, check):
     """Both releases take turns at the archive of an upgraded cluster, which gets a hole."""
-    new, old = run.binary, run.arguments.old or upgrade_test.release()
+    new, old = run.binary, run.arguments.old or releases.release()
     made, archive = run.cluster(size=1, name="rollback", server=[old, "serve"]).start(), archives.Archive(run, "rollback-archive")
     made.stop()
     made.server = None

@@ -14,8 +14,11 @@ import random
 import re
 import shutil
 import signal
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import bolt_file

@@ -5,20 +5,19 @@ import glob
 import os
 import queue
 import subprocess
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import grpc
+from archive_exports import position
 
 MIB = 1 << 20
 STREAMS_MAX = 16
 Code = grpc.StatusCode
-api.METHODS |= {
-    "Position": ("synod.v1.Archive/Position", "PositionRequest", "PositionResponse", "unary_unary"),
-    "Follow": ("synod.v1.Archive/Follow", "FollowRequest", "FollowResponse", "stream_stream"),
-    "ReadBase": ("synod.v1.Archive/ReadBase", "BaseRequest", "BaseResponse", "stream_stream"),
-}
 
 
 class Stream:
@@ -40,10 +39,6 @@ class Stream:
     def close(self):
         self.requests.put(None)
         assert list(self.responses) == []
-
-
-def position(member, metadata=()):
-    return member.api.Position(api.PositionRequest(), timeout=30, metadata=metadata, wait_for_ready=True)
 
 
 def put(member, key, value):

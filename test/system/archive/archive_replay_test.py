@@ -10,11 +10,12 @@ import os
 import pathlib
 import sys
 import threading
-import time
 
-import archive_feed_test
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
+import archive_exports
 import archives
-import backup_test
+import backups
 import cluster
 import etcd_api as api
 import fixture
@@ -23,36 +24,10 @@ import foreign
 import grpc
 import jute
 import shards
+from archive_exports import FEATURES, as_of, export, exported, instant, restore
 
-FEATURES = ["znodes", "consul"]
 MARKER = os.urandom(32).hex().encode()
 STEPS = 13  # between two kills
-
-
-def export(archive, *flags):
-    done = archive.command("export", "out.db", "--json", *flags)
-    if done.returncode not in (0, 1):
-        raise cluster.Failure(f"export {flags} exited with {done.returncode}: {done.stderr}")
-    return done
-
-
-def exported(archive, *flags):
-    done = export(archive, "--force", *flags)
-    if done.returncode != 0:
-        raise cluster.Failure(f"export {flags}: {done.stderr}")
-    return json.loads(done.stdout)
-
-
-def as_of(ms):
-    return f"--as-of=@{ms // 1000}.{ms % 1000:03}"
-
-
-def instant():
-    """A time that is after every acknowledged write, and before every later one."""
-    time.sleep(0.002)
-    now = archives.now_ms()
-    time.sleep(0.002)
-    return now
 
 
 def output_hash(run):
@@ -96,7 +71,7 @@ class Workload:
         if self.step % 4 == 0:
             d.call(member, "Compact", revision=revision)
         for one in d.members:
-            position = archive_feed_test.position(one)
+            position = archive_exports.position(one)
             self.digests[position.slot] = (position.digests.history, position.digests.state)
 
     def stop(self):
@@ -118,12 +93,6 @@ def read_models(d):
                   for name in call("getChildren", "/", False)[0] if name != b"zookeeper"}
     consul = {name: str(fixture_data.consul(member, "GET", f"kv/{name}?raw")) for name in fixture_data.consul(member, "GET", "kv/?keys")}
     return {"keys": read_keys(member)[1], "stream": stream, "znodes": znodes, "consul": consul}
-
-
-def restore(run, member, tool, result):
-    """With the flags that the export has printed."""
-    backup_test.tool(run, *tool, *result["restore"].split()[1:], "--name", member.name, "--data-dir", member.data,
-                     "--initial-cluster", f"{member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url)
 
 
 def kill_leader(d):
@@ -194,13 +163,13 @@ def check_apply_command(run, archive, check, time):
         result = exported(archive, "--as-of", time, *flags)
         check.equal("the export prints the command that restores all hosts", result["apply"],
                     f"synod apply {directory} --ssh --restore out.db --bump-revision {result['bump_revision']}")
-    said = backup_test.tool(run, run.binary, "archive", "export", archive.location, *archive.flags, "out.db", "--as-of", time, "--force")
+    said = backups.tool(run, run.binary, "archive", "export", archive.location, *archive.flags, "out.db", "--as-of", time, "--force")
     check("the advice has no placeholder", "DIR" not in said and "\nsynod apply . --ssh --restore /" in said, said)
     if os.geteuid() == 0:
         os.chown(home, 1234, 1234)
         for user, owner in ((1234, 1234), (1235, 0)):
-            backup_test.tool(run, "env", f"SUDO_UID={user}", run.binary, "archive", "export", archive.location, *archive.flags,
-                             str(home / "out.db"), "--as-of", time, "--force")
+            backups.tool(run, "env", f"SUDO_UID={user}", run.binary, "archive", "export", archive.location, *archive.flags,
+                         str(home / "out.db"), "--as-of", time, "--force")
             check.equal("under sudo, a user gets the file only in its own directory", (home / "out.db").stat().st_uid, owner)
 
 
@@ -218,13 +187,13 @@ def check_refusals(run, archive, check, history, before_split):
     refuses("a time after the coverage", last, as_of(history["to_ms"] + 1))
     refuses("a time before it", "is not covered", as_of(history["from_ms"] - 1))
     refuses("a time that may yet be archived", "--as-of latest", as_of(history["to_ms"] + 1))
-    text = backup_test.tool(run, run.binary, "archive", "export", archive.location, *archive.flags, archive.key_file, "--as-of=latest",
-                            fails=True)
+    text = backups.tool(run, run.binary, "archive", "export", archive.location, *archive.flags, archive.key_file, "--as-of=latest",
+                        fails=True)
     check("the key is not replaced", "it is the archive's key" in text, text)
     refuses("a wrong key", "key", "--as-of=latest", "--key-file", archives.Archive(run, "other").key_file)
     refuses("a time before the shard split", '"moved/" was moved', as_of(before_split))
-    text = backup_test.tool(run, "prlimit", "--fsize=20000", run.binary, "archive", "export", archive.location, *archive.flags, "large.db",
-                            "--as-of=latest", fails=True)
+    text = backups.tool(run, "prlimit", "--fsize=20000", run.binary, "archive", "export", archive.location, *archive.flags, "large.db",
+                        "--as-of=latest", fails=True)
     check("a file that cannot grow", "large.db: File too large" in text and not list(pathlib.Path(run.folder).glob("large.db*")), text)
 
 

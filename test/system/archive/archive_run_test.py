@@ -10,23 +10,22 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import cluster
 import etcd_api as api
 import grpc
+from archive_exports import put
 from production import APP, ROOT
 
 
 def synod(run, *arguments):
     return subprocess.run([run.binary, *arguments], text=True, capture_output=True, env=run.environment(), timeout=60, check=True).stdout
-
-
-def put(member, value=b"v"):
-    with api.Api(member.endpoint) as one:
-        return one.Put(api.PutRequest(key=b"k", value=value), timeout=30, wait_for_ready=True).header.revision
 
 
 def wipe(member):

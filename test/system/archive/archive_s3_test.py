@@ -8,17 +8,20 @@ import pathlib
 import shutil
 import ssl
 import subprocess
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import cluster
 import etcd_api as api
 import s3_mock
 from s3_mock import error
+from s3_setup import SECRET, TOKEN, enter_namespaces, fails
 
 PREFIX = "a b/é+&<%41"
 LOCATION = f"s3://{s3_mock.BUCKET}/{PREFIX}"
-SECRET, TOKEN = os.urandom(20).hex() + "/+", os.urandom(900).hex() + "=="
 
 
 def start_mock(tls=None, address=("127.0.0.1", 0)):
@@ -35,12 +38,6 @@ def lister(run, server):
         return subprocess.run([run.binary, "archive", "list", location, *flags], env=environment, cwd=run.folder, text=True,
                               capture_output=True, timeout=240, check=False)
     return list_archive
-
-
-def fails(check, name, done, *texts):
-    output = done.stdout + done.stderr
-    check(name, done.returncode == 1 and all(text in output for text in texts) and len(output) < 3100
-          and not any(text in output for text in (SECRET[:12], TOKEN[:12], "\x9b")), f"{done.returncode}: {output}")
 
 
 def page(contents, truncated="true"):
@@ -230,14 +227,6 @@ def test(run):
     if cluster.LEVEL == "nightly":
         patience(run, check)
     check.finish()
-
-
-def enter_namespaces():
-    """Also drops the user's AWS settings."""
-    for name in [name for name in os.environ if name.startswith(("AWS_", "SSL_CERT_"))]:
-        del os.environ[name]
-    cluster.in_namespaces("--net", "--mount")
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
 
 
 if __name__ == "__main__":

@@ -8,15 +8,18 @@ import os
 import pathlib
 import re
 import subprocess
+import sys
 import threading
 import time
 
-import archive_s3_test
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import archives
 import cluster
 import consul_programs
 import etcd_api as api
 import grpc
+import s3_setup
 
 VERSION = "4.18"
 LOCATION = "s3://backups/prod é+x"
@@ -151,7 +154,7 @@ def outage(run, check, made, weed):
 def test(run):
     check, weed = cluster.Checks(), SeaweedFS(run)
     weed.start()
-    archive_s3_test.fails(check, "a missing bucket", archives.Archive(run, "none", LOCATION).command("list"), "create the bucket")
+    s3_setup.fails(check, "a missing bucket", archives.Archive(run, "none", LOCATION).command("list"), "create the bucket")
     weed.curl("backups", "-X", "PUT")
     made = run.cluster(3, proxied=True)
     made.start()
@@ -166,5 +169,5 @@ if __name__ == "__main__":
         find_weed()  # installing it needs the network
     except cluster.Unavailable as missing:
         cluster.skip(missing)
-    archive_s3_test.enter_namespaces()
+    s3_setup.enter_namespaces()
     cluster.main(test, arguments)

@@ -4,13 +4,16 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import cluster
 import etcd_api as api
-from tls_test import Authority
+from tls_setup import Authority
 
 
 def status(member):

@@ -5,11 +5,15 @@ import os
 import random
 import shutil
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import grpc
-from quota_test import MIB, compact, figure, sanitized
+from etcd_keys import compact
+from member_process import MIB, figure, sanitized
 
 VALUE = 10_000
 

@@ -3,9 +3,13 @@
 import hashlib
 import itertools
 import json
+import os
 import pathlib
 import shutil
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api

@@ -10,38 +10,14 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 
 import cluster
 import etcd_api as api
-
-
-def put(member, key, value, seconds=20):
-    """The revision of the write."""
-    with api.Api(member.endpoint) as one:
-        return one.Put(api.PutRequest(key=key, value=value), timeout=seconds,
-                       wait_for_ready=True).header.revision
-
-
-def fails_to_put(member, seconds=3):
-    try:
-        put(member, b"nobody", b"decides", seconds)
-    except grpc.RpcError:
-        return True
-    return False
-
-
-def get(member, key):
-    """Its revision and value, or None."""
-    with api.Api(member.endpoint) as one:
-        kvs = one.Range(api.RangeRequest(key=key), timeout=20, wait_for_ready=True).kvs
-        return (kvs[0].mod_revision, kvs[0].value) if kvs else None
-
-
-def says(member, words):
-    return words in member.log_tail(400)
+from etcd_keys import fails_to_put, get, put
+from member_process import says
 
 
 def recoveries(member):

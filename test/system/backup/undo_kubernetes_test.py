@@ -5,8 +5,10 @@ import os
 import sys
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-from kubernetes_test import EXAMPLE, KUBERNETES, Kubernetes, Storage, example_flags, execute, programs, with_members
+from kube_apiserver import EXAMPLE, KUBERNETES, Kubernetes, Storage, example_flags, execute, programs, with_members
 
 NAMESPACES = "/api/v1/namespaces/"
 KINDS = ("configmaps", "secrets")

@@ -11,11 +11,13 @@ import sys
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import consul_cluster
 from archives import Archive, bad_machine
-from browser_api_test import Api, b64, raw
-from consul_dashboard_test import put
+from browser_api import Api, b64, raw
+from consul_admin import put
 from etcd_api import prefix_end
 
 SEMAPHORE_FLAGS = 0xe0f69a2baa414de0

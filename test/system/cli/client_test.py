@@ -9,6 +9,7 @@
  - Alarms are shown and disarmed; a mirror has what its source has, through the death of a member.
 """
 import json
+import os
 import re
 import shutil
 import signal
@@ -17,24 +18,12 @@ import subprocess
 import sys
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-import jute
 import etcd_api as api
-
-
-def shell(run, command, seconds=60):
-    """(exit status, all that was printed); 124: it was still running."""
-    done = subprocess.run(["timeout", str(seconds), "bash", "-c", command], cwd=run.folder,
-                          env=run.environment(), text=True, stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT)
-    return done.returncode, done.stdout
-
-
-def ports_in_a_row(run, count):
-    ports = run.take_ports(count)
-    while ports[-1] - ports[0] != count - 1:
-        ports = run.take_ports(count)
-    return str(ports[0])
+import jute
+from shell_commands import ports_in_a_row, shell
 
 
 def demonstration(run, check):

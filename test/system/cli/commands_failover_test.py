@@ -35,19 +35,22 @@ import signal
 import socket
 import ssl
 import subprocess
+import sys
 import threading
 import time
 import urllib.request
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-import apply_test
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
+import apply_site
 import archives
 import cluster
 import etcd_api as api
 import production
-from import_files_test import snapshot
 from production import APP, ROOT
+from zookeeper_import import snapshot
 
 FAULTS = ("dead", "frozen", "cut-off")
 CONDITIONS = ("frozen", "dead", "forwarded", "cut-off", "plaintext", "foreign", "no-quorum")
@@ -209,10 +212,10 @@ class Members(Site):
 class Deployment(Site):
     """Members that run from the folders of `synod init`, which `synod apply` needs."""
 
-    def __init__(self, run: cluster.Run, condition: str, advertise: Callable[[apply_test.Site], str] | None = None) -> None:
+    def __init__(self, run: cluster.Run, condition: str, advertise: Callable[[apply_site.Site], str] | None = None) -> None:
         super().__init__(run, condition)
-        self.hosts = hosts = apply_test.Site(run, f"{condition}-deployment", [1, 2, 3])
-        self.urls = [f"https://{apply_test.host(number)}:{hosts.ports[0]}" for number in (1, 2, 3)]
+        self.hosts = hosts = apply_site.Site(run, f"{condition}-deployment", [1, 2, 3])
+        self.urls = [f"https://{apply_site.host(number)}:{hosts.ports[0]}" for number in (1, 2, 3)]
         self.ca, self.logins = hosts.path("secrets/client-ca.crt"), {ROOT: f"root:{hosts.password('root')}"}
         self.values = {"folder": hosts.folder}
         self.settings = {"ETCD_ELECTION_TIMEOUT": str(ELECTION_TIMEOUT_MS), "ETCD_BCRYPT_COST": "4"}
@@ -228,9 +231,9 @@ class Deployment(Site):
         elif self.faulty:
             self.hosts.kill(1)
         if self.condition == "cut-off":  # peers accept no calls from a member that they cannot call back
-            elsewhere = f"https://{apply_test.host(1)}:{self.run.take_ports(1)[0]}"
+            elsewhere = f"https://{apply_site.host(1)}:{self.run.take_ports(1)[0]}"
             self.hosts.start(1, more={**self.settings, "ETCD_LISTEN_PEER_URLS": elsewhere})
-            self.hosts.wait_state(apply_test.MEMBER, 1)
+            self.hosts.wait_state(apply_site.MEMBER, 1)
         cluster.wait_until("m2 has a quorum", lambda: self.start("get k --count-only", self.urls[1:2]).wait() == 0)
 
     def stop(self) -> None:
@@ -532,7 +535,7 @@ def describe(numbers: list[int]) -> Step:
     """Lists these members and a new user in cluster.yaml."""
     def prepare(trial: Trial) -> None:
         assert isinstance(trial.site, Deployment)
-        trial.site.hosts.describe(numbers, apply_test.USERS + trial.fill("  {k}: {read: [shared/]}\n"))
+        trial.site.hosts.describe(numbers, apply_site.USERS + trial.fill("  {k}: {read: [shared/]}\n"))
     return prepare
 
 
@@ -866,7 +869,7 @@ def run_credentials(run: cluster.Run, report: Report, condition: str) -> None:
     site.stop()
     if report.wants(PRUNE):
         deployment = Deployment(run, condition, lambda hosts: tap.listen(other.client_port, hosts.path("m3") if tls else None,
-                                                                         apply_test.host(3)))
+                                                                         apply_site.host(3)))
         deployment.hosts.describe([1, 2])
         tap.take_credentials()
         judge(PRUNE, deployment.start(PRUNE.format(**deployment.values), deployment.urls[:1]))

@@ -1,8 +1,11 @@
 #!/usr/bin/python3
 """The member, proxy, agent and archiver name each ETCD_* or SYNOD_* variable that they ignore, and start anyway."""
 import json
+import os
 import pathlib
 import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 

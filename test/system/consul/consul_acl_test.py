@@ -7,15 +7,19 @@ is a difference that doc/compatibility/consul.md lists.
 import collections
 import dataclasses
 import json
+import os
 import pathlib
 import re
+import sys
 import uuid
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
-from agent_test import Agent
+from agents import Agent
+from consul_admin import Admin
 from consul_cluster import Client
-from consul_tokens_test import Admin
 
 ROOT = "00000000-aaaa-4bbb-8ccc-000000000001"
 KEYS = ["a", "a/", "a/b", "a/bc", "a0", "ab", "b/x", "z"]

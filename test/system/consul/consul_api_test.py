@@ -16,12 +16,14 @@ import subprocess
 import sys
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import consul_cluster
 import production
 from archives import bad_machine
-from backup_test import restore
-from tls_test import Authority
+from backups import restore
+from tls_setup import Authority
 
 background = concurrent.futures.ThreadPoolExecutor(4)
 

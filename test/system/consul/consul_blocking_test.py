@@ -1,14 +1,19 @@
 #!/usr/bin/python3
 """Thousands of blocking queries at one member: their memory, which of them a write wakes, and their release."""
 import base64
+import os
 import socket
 import struct
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
 import consul_wire
 from consul_wire import answered, block, blocked_queries
+from member_process import is_sanitized
 
 BYTES_PER_QUERY = 10000  # 100 MB for 10,000 queries
 
@@ -83,11 +88,6 @@ def check_release(member, connections, check):
     responses += [connection.receive() for connection in timed[1:]]
     check.equal("then it returns the unchanged key", {(response.status, response.index) for response in responses}, {(200, index)})
     check.equal("and is freed", blocked_queries(member), 0)
-
-
-def is_sanitized(pid):
-    with open(f"/proc/{pid}/maps", encoding="utf-8") as file:
-        return any(name in line for line in file for name in ("libasan", "libtsan"))
 
 
 def test(run):

@@ -1,5 +1,10 @@
 #!/usr/bin/python3
 """Callers that must not get what they ask for: web pages of other sites, and clients that name another node's IDs."""
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import consul_cluster
 

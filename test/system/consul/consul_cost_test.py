@@ -3,6 +3,11 @@
 
 Reads that use the member's local indexes must also agree with full lists.
 """
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import consul_growth
 

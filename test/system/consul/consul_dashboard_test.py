@@ -6,13 +6,17 @@ With --browser, also the page itself in Chromium. With --keep, its screenshots s
 import base64
 import concurrent.futures
 import json
+import os
 import sys
 import threading
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import consul_cluster
-from dashboard_test import MARKUP, Visit, ask
-from tls_test import command
+from consul_admin import put
+from dashboard_page import MARKUP, Visit, ask
+from tls_setup import command
 
 HOSTILE = MARKUP + "\x1b[2J\u202e" + "W" * 300
 FIGURES = {"keys": 5, "sessions": 4, "locks": 4, "locks_without_expiry": 2, "nodes": 5, "services": 3,
@@ -34,13 +38,6 @@ def post(member, path, token=None, **body):
 
 def listing(member, kind, prefix="", **more):
     return post(member, f"/synod/v1/consul/{kind}", prefix=encode(prefix), **more)
-
-
-def put(member, path, body=None):
-    reply = member.http.put(path, body)
-    if reply.status != 200 or reply.text.strip() == "false":
-        raise cluster.Failure(f"PUT {path}: {reply.status} {reply.text}")
-    return reply
 
 
 def wait_for(check, member, what, **figures):

@@ -16,8 +16,11 @@ Not generated, because the two states would differ afterwards:
 import contextlib
 import os
 import re
+import sys
 import time
 import urllib.parse
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_catalog_requests

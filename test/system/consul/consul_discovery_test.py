@@ -8,55 +8,20 @@ member and falls back to the others. Each client runs once per member, so each k
 survives, and the client's member is the killed leader. dig has no balancer: it queries every living member directly, as
 a resolver with three name servers would.
 """
-import http.server
 import json
 import os
-import threading
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_clients
 import consul_cluster
 import consul_programs
 from consul_clients import Program, eventually, read, write
+from consul_traefik import Instance, Traefik, put
 
 check = cluster.Checks()
-
-
-class Instance(http.server.ThreadingHTTPServer):
-    """An instance of the service `web`. It replies with its port, as a Prometheus sample."""
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_GET(self):
-            self.send_response(503 if self.path == "/health" and not self.server.healthy else 200)
-            self.send_header("Content-Type", "text/plain; version=0.0.4")
-            self.end_headers()
-            self.wfile.write(f"port {self.server.port}\n".encode())
-
-        def log_message(self, *_):
-            pass
-
-    def __init__(self, run):
-        self.port, = run.take_ports(1)
-        super().__init__(("127.0.0.1", self.port), self.Handler)
-        self.healthy = True
-        threading.Thread(target=self.serve_forever, daemon=True).start()
-
-    def register(self, member):
-        self.healthy = True
-        put(member, "agent/service/register", {
-            "Name": "web", "ID": f"web-{self.port}", "Port": self.port, "Meta": {"version": "1"},
-            "Tags": ["blue", "traefik.enable=true", "traefik.http.routers.web.rule=Path(`/catalog`)"],
-            "Check": {"HTTP": f"http://127.0.0.1:{self.port}/health", "Interval": "1s"}})
-
-    def deregister(self, member):
-        put(member, f"agent/service/deregister/web-{self.port}")
-
-
-def put(member, path, body=None):
-    reply = member.http.put(path, body)
-    if reply.status != 200:
-        raise cluster.Failure(f"PUT {path} at {member.name}: {reply.status} {reply.text}")
-
 
 # Each client has view(), which returns what it shows for each member, and expect(passing, critical, routed), which returns what
 # it should show. `passing` and `critical` are the sorted ports of the instances; `routed` is the port that is stored in a key.
@@ -113,33 +78,6 @@ class Prometheus:
 
     def expect(self, passing, critical, _routed):
         return [{f"127.0.0.1:{port}": ("up", "passing" if port in passing else "critical", "dc1", "1") for port in passing + critical}] * 3
-
-
-class Traefik:
-    """The catalog provider defines the route /catalog, and the KV provider the route /kv."""
-
-    def __init__(self, run, _, balancers, *flags, **variables):
-        self.ports = run.take_ports(len(balancers))
-        self.programs = [Program(run, "traefik", [
-            *consul_programs.traefik(), "--global.checkNewVersion=false", "--global.sendAnonymousUsage=false", "--log.level=INFO",
-            f"--entryPoints.web.address=127.0.0.1:{port}", "--providers.providersThrottleDuration=100ms",
-            f"--providers.consul.endpoints={balancer.consul_address}",
-            f"--providers.consulCatalog.endpoint.address={balancer.consul_address}",
-            "--providers.consulCatalog.exposedByDefault=false", "--providers.consulCatalog.watch=true", *flags,
-        ], **variables) for port, balancer in zip(self.ports, balancers)]
-
-    @staticmethod
-    def backends(port, route):
-        replies = [cluster.http_get(f"http://127.0.0.1:{port}/{route}") for _ in range(4)]
-        return sorted({int(body.split()[1]) if status == 200 else status for status, body in replies})
-
-    def view(self):
-        for program in self.programs:
-            program.require_alive()
-        return [(self.backends(port, "catalog"), self.backends(port, "kv")) for port in self.ports]
-
-    def expect(self, passing, _critical, routed):
-        return [(passing or [404], [routed])] * len(self.ports)
 
 
 class Template:

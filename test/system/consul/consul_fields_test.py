@@ -3,13 +3,17 @@
 
 Each side has one server and one agent. Every field must exist on both sides, with the same type and value, except as listed below.
 """
+import os
 import re
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
 import consul_programs
-from agent_test import Agent
+from agents import Agent
 
 ABSENT = "(absent)"
 PATHS = ["agent/self", "agent/members", "agent/services", "agent/checks", "status/leader", "status/peers", "catalog/datacenters",

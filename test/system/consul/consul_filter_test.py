@@ -5,8 +5,12 @@ Accepted differences: the text of a syntax error, and `matches` on a key that a 
 """
 import gzip
 import json
+import os
 import re
+import sys
 import urllib.parse
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster

@@ -2,11 +2,15 @@
 """`synod role grant --consul-policy`: the ranges, refusals and repetition; and errors that name the missing permission."""
 import itertools
 import json
+import os
 import pathlib
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
-from consul_tokens_test import Admin
+from consul_admin import Admin
 
 NUMBERS = itertools.count()
 APP = ["readwrite  prefix app/"]

@@ -1,10 +1,14 @@
 #!/usr/bin/python3
 """Blocking queries share an encoded answer if they ask the same with the same permissions, and never otherwise."""
+import os
 import re
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
-from consul_tokens_test import Admin
+from consul_admin import Admin
 from consul_wire import Connection, block
 
 COPIES = 10

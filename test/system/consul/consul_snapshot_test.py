@@ -5,23 +5,16 @@ import gzip
 import io
 import os
 import pathlib
-import subprocess
+import sys
 import tarfile
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
-import consul_programs
-from consul_blocking_test import is_sanitized
-from consul_tokens_test import Admin
+from consul_admin import VALUE, VALUES, Admin, consul
 from consul_wire import Connection
-
-VALUE, VALUES = os.urandom(500000), 64  # more than socket buffers hold
-
-
-def consul(run, member, *arguments):
-    done = subprocess.run([*consul_programs.consul(), *arguments], capture_output=True, text=True, timeout=120, check=False,
-                          env=consul_programs.environment(run, CONSUL_HTTP_ADDR=member.consul_address))
-    return done.returncode, done.stdout + done.stderr
+from member_process import is_sanitized
 
 
 def round_trip(run, check, admin, path):

@@ -7,50 +7,16 @@ import json
 import os
 import re
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
-import production
+from consul_admin import Admin
 
 CHOSEN = "0b1c2d3e-secret-from-consul"
 DENIED, UNKNOWN = (403, "Permission denied"), (403, "ACL not found")
-
-
-class Admin:
-    """Runs commands as root."""
-
-    def __init__(self, run, member):
-        self.run, self.member, self.profile = run, member, member.cluster.profile
-        self.user = production.ROOT.login if self.profile else None
-
-    def attempt(self, *arguments, given=b"", user=None):
-        login = ["--user", user or self.user] if user or self.user else []
-        login += ["--cacert", self.profile.ca] if self.profile else []
-        done = subprocess.run([self.run.binary, *arguments, "--endpoints", self.member.endpoint, "--timeout", "30s", *login],
-                              input=given, capture_output=True, env=self.run.environment(), timeout=120, check=False)
-        return done.returncode, (done.stdout + done.stderr).decode()
-
-    def __call__(self, *arguments, given=b""):
-        status, text = self.attempt(*arguments, given=given)
-        if status != 0:
-            raise cluster.Failure(f"synod {' '.join(arguments)}: exit status {status}: {text}")
-        return text
-
-    def tokens(self, *user):
-        return json.loads(self("user", "token", "list", *user, "--json"))["tokens"]
-
-    def add_token(self, user):
-        return json.loads(self("user", "token", "add", user, "--json"))
-
-    def client(self, secret):
-        return consul_cluster.Client(self.member.consul_port, secret, profile=self.profile)
-
-    def add_user(self, name, *grants):
-        self("user", "add", f"{name}:password")
-        self("role", "add", name)
-        self("user", "grant", name, name)
-        for kind, prefix in grants:
-            self("role", "grant", name, kind, prefix, "--prefix")
 
 
 def outcome(reply):

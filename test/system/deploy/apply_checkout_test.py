@@ -10,10 +10,13 @@ import pty
 import re
 import shutil
 import subprocess
+import sys
 
-import apply_ssh_test
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
+import apply_ssh
 import cluster
-from apply_test import says
+from apply_site import says
 
 FAST = {"ETCD_BCRYPT_COST": "4"}
 REPLACED = "was replaced by another at 20"
@@ -21,7 +24,7 @@ REPLACED = "was replaced by another at 20"
 
 class Checkouts:
     def __init__(self, run):
-        self.run, self.check, self.operator = run, cluster.Checks(), apply_ssh_test.Operator(run)
+        self.run, self.check, self.operator = run, cluster.Checks(), apply_ssh.Operator(run)
         self.site, self.home = self.operator.site, pathlib.Path(run.folder)
 
     def copy(self, name, *without):
@@ -225,7 +228,7 @@ def damage(c):
 
 
 def archive_key(c):
-    c.site.command("init", c.site.folder, "--archive", "/srv/first", "--archive-host", apply_ssh_test.ARCHIVER)
+    c.site.command("init", c.site.folder, "--archive", "/srv/first", "--archive-host", apply_ssh.ARCHIVER)
     says(c.check, "an archiver is added", c.apply("prod", "--ssh"), 0)
     c.copy("stale")
     (c.home / "prod/secrets/archive.key").unlink()

@@ -8,8 +8,10 @@ import pathlib
 import re
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-from apply_test import Site, host, says
+from apply_site import Site, host, says
 
 MARGIN = 10**9
 # A call is logged with the number of recorded restores. It fails if it matches the pattern in the file "fail".

@@ -11,63 +11,13 @@ import json
 import os
 import pathlib
 import re
-import subprocess
+import sys
 
-import apply_test
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
+import apply_site
 import cluster
-
-SSH = """#!/bin/bash
-while [ "$1" != -- ]; do echo "$1" >>"$HOSTS/options"; shift; done
-[ ! -e "$HOSTS/$2.down" ] || exit 255
-mkdir -p "$HOSTS/$2" && cd "$HOSTS/$2" && line=${3//d=\\/*\\/tmp;/d=$PWD;} && HOST=$2 exec sh -c "${line//\\/var\\/lib/.}"
-"""
-SCP = """#!/bin/bash
-while [ "$1" != -- ]; do shift; done
-copy=$HOSTS/${3%%:*}/${3#*:}
-cp -r "$2" "$copy"
-echo 'echo "$HOST $*" >>"$HOSTS/runs"; echo script output
-[ ! -e "${0%/*}/applied" ] || cp "${0%/*}/applied" synod-applied
-[ ! -e "$HOSTS/$HOST.meanwhile" ] || sh "$HOSTS/$HOST.meanwhile"
-[ ! -e "$HOSTS/$HOST.vanishes" ] || kill -9 "$(cat "$HOSTS/$HOST.vanishes")"
-[ ! -e "$HOSTS/$HOST.mute" ] || case $* in *"--may-stop yes"*) ;; *) exit 4 ;; esac
-case $* in *"--may-stop no"*) exit 3 ;; esac
-[ ! -e "$HOSTS/$HOST.needed" ] || exit 3; [ ! -e "$HOSTS/$HOST.fails" ]' >"$copy/install"
-"""
-SUDO = '#!/bin/sh\nexec "$@"\n'
-DIRECTORY = "-o a:b $(touch injected) 'c"
-ARCHIVER = apply_test.host(9)
-
-
-class Operator:
-    def __init__(self, run: cluster.Run) -> None:
-        self.run, self.hosts = run, pathlib.Path(run.folder, "hosts")
-        self.hosts.mkdir()
-        for name, text in ("ssh", SSH), ("scp", SCP), ("sudo", SUDO):
-            (self.hosts / name).write_text(text)
-            (self.hosts / name).chmod(0o755)
-        self.site = apply_test.Site(run, "prod", [1, 2, 3])
-        pathlib.Path(run.folder, DIRECTORY).symlink_to("prod")
-        self.runs: list[str] = []
-
-    def environment(self) -> dict[str, str]:
-        return {**self.run.environment(), "HOSTS": str(self.hosts), "PATH": f"{self.hosts}:{os.environ['PATH']}"}
-
-    def apply(self, *flags: str) -> subprocess.CompletedProcess[str]:
-        log = self.hosts / "runs"
-        log.write_text("")
-        done = subprocess.run([os.path.abspath(self.run.binary), "apply", "--ssh", *flags, "--", DIRECTORY],
-                              env=self.environment(), cwd=self.run.folder,
-                              stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=180, check=False)
-        self.runs = log.read_text().splitlines()
-        return done
-
-    def visited(self) -> list[int]:
-        return [int(line.split()[0].rpartition(".")[2]) for line in self.runs]
-
-    def mark(self, number: int, state: str) -> pathlib.Path:
-        path = self.hosts / f"{apply_test.host(number)}.{state}"
-        path.touch()
-        return path
+from apply_ssh import ARCHIVER, Operator
 
 
 def first_runs(operator: Operator, check: cluster.Checks) -> None:
@@ -98,13 +48,13 @@ def guards(operator: Operator, check: cluster.Checks) -> None:
     check("without the locks of most hosts, it restarts no member", done.returncode == 1 and "rule out another run" in done.stderr, done)
     for path in down:
         path.unlink()
-    for path in operator.hosts.glob(f"{apply_test.host(2)}/synod-apply-*"):
+    for path in operator.hosts.glob(f"{apply_site.host(2)}/synod-apply-*"):
         with path.open() as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             done = operator.apply("--timeout", "1s")
         check(f"it waits for the lock {path.suffix or 'of a run'}",
               (done.returncode, operator.runs) == (4, []) and path.name in done.stderr, done)
-    check.equal("there are two", len(list(operator.hosts.glob(f"{apply_test.host(2)}/synod-apply-*"))), 2)
+    check.equal("there are two", len(list(operator.hosts.glob(f"{apply_site.host(2)}/synod-apply-*"))), 2)
     site.kill(3)
 
 
@@ -113,12 +63,12 @@ def stale(operator: Operator, check: cluster.Checks) -> None:
     description, record = site.read("cluster.yaml"), site.read("bootstrapped")
     site.write("cluster.yaml", description.replace("settings:\n", "settings:\n  snapshot-cuont: 5\n"))
     check.equal("a dry run rejects a misspelled setting", operator.apply("--dry-run").returncode, 2)
-    apply_test.says(check, "and a run without --ssh names it", site.apply(), 0, "snapshot-cuont")
+    apply_site.says(check, "and a run without --ssh names it", site.apply(), 0, "snapshot-cuont")
     site.write("cluster.yaml", description.replace("users:\n", "users:\n  new: {read: [new/]}\n"))
     done = operator.apply("--dry-run")
     check("a dry run plans a user that has no password yet", done.returncode == 0 and "add user new" in done.stdout, done)
     for what, edited, forgotten in (("settings", description.replace("front-threads: 2", "front-threads: 1"), "stamp"),
-                                    ("member m2", re.sub("  m2: .*\n", "", description), re.escape(f"{apply_test.host(2)}:"))):
+                                    ("member m2", re.sub("  m2: .*\n", "", description), re.escape(f"{apply_site.host(2)}:"))):
         site.write("cluster.yaml", edited)
         site.write("bootstrapped", re.sub(f"(?m)^(applied |.*{forgotten}).*\n", "", record))
         done = operator.apply("--prune")
@@ -136,7 +86,7 @@ def reminders(operator: Operator, check: cluster.Checks) -> None:
     check("a password that fails is not installed",
           done.returncode == 1 and 9 not in operator.visited() and "--set-passwords" in done.stderr, done)
     site.write("secrets/archiver.password", password)
-    site.write("cluster.yaml", description.replace(ARCHIVER, apply_test.host(8)).replace("[app/]", '[app/, app/*, "a/, b/"]'))
+    site.write("cluster.yaml", description.replace(ARCHIVER, apply_site.host(8)).replace("[app/]", '[app/, app/*, "a/, b/"]'))
     done = operator.apply()
     check("the former archiver is named", done.returncode == 0 and f"synod-archive` on {ARCHIVER}." in done.stdout, done)
     check.equal("doubtful prefixes get a warning", re.findall(r'check the prefix "(.*?)"', done.stderr), ["app/*", "a/, b/"])
@@ -192,7 +142,7 @@ def later_runs(operator: Operator, check: cluster.Checks) -> None:
           (done.returncode, operator.visited()) == (1, [3, 2]) and "m2 no longer answers" in done.stderr, done)
     vanishes.unlink()
     site.start(2, more={"ETCD_ELECTION_TIMEOUT": "3000", "ETCD_BCRYPT_COST": "4"})
-    apply_test.says(check, "it returns", site.apply(), 0)
+    apply_site.says(check, "it returns", site.apply(), 0)
     guards(operator, check)
     stale(operator, check)
     reminders(operator, check)

@@ -25,13 +25,16 @@ import pathlib
 import re
 import signal
 import subprocess
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import hosts
-import pages_test
-import upgrade_test
+import manual_pages
+import releases
 from deployment import Application, Deployment, Intruder, ready
 
 PAGES = ["README.md", "doc/operations/clustering.md", "doc/operations/members.md", "doc/operations/tls.md",
@@ -55,7 +58,7 @@ def read_blocks():
     blocks = collections.defaultdict(list)
     for page in PAGES:
         for section in re.split(r"(?m)^#+ ", pathlib.Path(cluster.ROOT, page).read_text(encoding="utf-8")):
-            for block in re.findall(r"<!-- run by: test/system/deploy_test.py -->\n\n((?:    .*\n)+)", section):
+            for block in re.findall(r"<!-- run by: test/system/deploy/deploy_test.py -->\n\n((?:    .*\n)+)", section):
                 lines = re.sub(r"\\\n|  +# .*", "", block).splitlines()
                 blocks[section.partition("\n")[0]].append([line.strip() for line in lines])
     return dict(blocks)
@@ -363,7 +366,7 @@ class Scenario:
     # --- repair ---
 
     def repair(self):
-        self.site.do(f"cc -shared -fPIC -o clock.so {pathlib.Path(__file__).with_name('fixture_clock.c')}")
+        self.site.do(f"cc -shared -fPIC -o clock.so {cluster.LIB}/fixture_clock.c")
         self.init_in_the_past(self.blocks["Deploy"][0][0], CERTIFICATE_S)  # so that the CAs are old enough
         self.deploy()
         self.expire_certificates()
@@ -519,7 +522,7 @@ class Scenario:
 
     def upgrade(self):
         run, everywhere = self.site.run, [*THREE, ARCHIVER]
-        old = os.path.abspath(run.arguments.old or upgrade_test.release())
+        old = os.path.abspath(run.arguments.old or releases.release())
         self.site.boot(everywhere)
         self.install_program(old)
         printed = self.site.do(f"'{old}' init prod m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3 --archive /var/lib/synod-archive")
@@ -635,7 +638,7 @@ class Scenario:
     def adopt(self):
         self.site.boot([*THREE, "10.0.0.7"])
         page = pathlib.Path(cluster.ROOT, "doc/operations/tls.md")
-        recipe = "\n".join(command for _, command, shown in pages_test.read_page(page)
+        recipe = "\n".join(command for _, command, shown in manual_pages.read_page(page)
                            if shown is not None and re.search(r"\b(new|sign)\b", command))
         install = re.search(r"`sudo (install .*?)`", page.read_text(encoding="utf-8"))[1]
         self.configure_by_hand(self.site.hosts["10.0.0.7"], recipe, install)

@@ -12,16 +12,19 @@ import re
 import shutil
 import ssl
 import subprocess
+import sys
 import time
 import urllib.error
 import urllib.request
 from pathlib import Path
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import kubelet
 import kubelet_node
+import releases
 import s3_mock
-import upgrade_test
 import yaml
 from helm_clients import Client, Witness, encoded
 from kazoo.client import KazooClient
@@ -517,7 +520,7 @@ def upgrade(release, check):
     def versions():
         release.sh("kubectl rollout status statefulset/synod --timeout 5m")
         return {pod["spec"]["containers"][0]["image"] for pod in release.pods()}
-    release.sh(f"mkdir old; git -C {cluster.ROOT} archive {upgrade_test.RELEASE}:packaging/helm | tar -x -C old")
+    release.sh(f"mkdir old; git -C {cluster.ROOT} archive {releases.RELEASE}:packaging/helm | tar -x -C old")
     release.sh("sed -i 's/^appVersion:.*/appVersion: previous/' old/Chart.yaml")  # this build may still have the same version
     release.install(chart="./old")
     release.holds("install the last release")
@@ -543,7 +546,7 @@ def test(run):
     kubelet.check_machine()
     run.arguments.helm = os.path.abspath(run.arguments.helm or kubelet.helm())
     parts = run.arguments.part or PARTS
-    with kubelet.node(run, IMAGE, {OLD_IMAGE: upgrade_test.release()} if "upgrade" in parts else {}) as variables:
+    with kubelet.node(run, IMAGE, {OLD_IMAGE: releases.release()} if "upgrade" in parts else {}) as variables:
         for name in parts:
             cluster.say(name)
             release = Release(run, check, variables, name.replace("_", "-"))

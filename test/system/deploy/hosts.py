@@ -13,7 +13,7 @@ import subprocess
 import time
 
 import cluster
-from package_test import make_machine, make_package, shell
+from debian_package import make_machine, make_package, shell
 
 # The real programs, with the operator's configuration instead of this machine's. $AFTER_SSH runs after each call.
 CLIENT = """#!/bin/sh

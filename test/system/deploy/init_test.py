@@ -9,7 +9,10 @@ import ssl
 import subprocess
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
+from init_directory import Operator, contents, differing, output, replace, variables
 
 THREE = ["m1=10.0.0.1", "m2=2001:DB8::2", "m3=db3.example.com"]
 ONE = "members:\n  m1: 10.0.0.1\n"
@@ -46,48 +49,8 @@ MISTAKES = [
 ]
 
 
-def output(*command, **options):
-    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=60, **options).stdout
-
-
-def contents(folder):
-    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
-
-
-def differing(before, folder):
-    after = contents(folder)
-    return {name for name in before.keys() | after.keys() if before.get(name) != after.get(name)}
-
-
-def variables(path):
-    text = output("env", "-i", "sh", "-c", 'set -a; . "$0"; env -0', path)
-    return dict(line.split("=", 1) for line in text.split("\0") if line)
-
-
 def named(done):
     return re.findall(r"sudo (\S+)/install", done.stdout)
-
-
-def replace(path, old, new):
-    assert old in path.read_text()
-    path.write_text(path.read_text().replace(old, new))
-
-
-class Operator:
-    def __init__(self, run):
-        self.run, self.home, self.check = run, pathlib.Path(run.folder).absolute(), cluster.Checks()
-        self.binary = os.path.abspath(run.binary)
-
-    def init(self, *arguments, code=0):
-        done = subprocess.run([self.binary, "init", *arguments], cwd=self.home, capture_output=True, text=True, timeout=60, check=False)
-        if done.returncode != code:
-            raise cluster.Failure(f"init {arguments}: exit code {done.returncode}, not {code}: {done.stderr}")
-        return done
-
-    def describe(self, name, text):
-        (self.home / name).mkdir(exist_ok=True)
-        (self.home / name / "cluster.yaml").write_bytes(text.encode(errors="surrogateescape"))
-        return self.home / name
 
 
 def first_run(o):

@@ -2,8 +2,12 @@
 """Automatic compaction goes on through leader changes, restarts and wrong clocks, and never removes history within the retention."""
 import functools
 import itertools
+import os
+import sys
 import time
 from pathlib import Path
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import cluster

@@ -29,6 +29,7 @@ not drawn or a difference is normalised:
   twelve pairs are sorted: Go's sort is not stable. There the sorted-by fields are compared.
 """
 import difflib
+import os
 import queue
 import random
 import re
@@ -36,10 +37,11 @@ import sys
 import threading
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 
 KEYS = [b"\0", b"\0\0", b"a", b"a\0", b"a\xff", b"ab", b"b", b"b/1", b"b/2", b"b/3", b"c", b"d",
         b"x" * 300, b"\xff", b"\xff\0", b"\xff\xff"] + [b"n/%02d" % i for i in range(20)]

@@ -4,10 +4,14 @@ import base64
 import gzip
 import itertools
 import json
+import os
 import socket
 import struct
+import sys
 import urllib.error
 import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api

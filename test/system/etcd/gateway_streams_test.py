@@ -11,11 +11,15 @@ import json
 import os
 import shutil
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import grpc
-from gateway_transports_test import CLOSE, WebSocket, b64, connect, encode, post
+from gateway_client import connect
+from gateway_transports import CLOSE, WebSocket, b64, encode, post
 
 import proxy
 

@@ -7,9 +7,11 @@ import os
 import subprocess
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 
-SOURCE = os.path.join(cluster.ROOT, "test/system/kubeadm_join.go")
+SOURCE = os.path.join(cluster.ROOT, "test/system/etcd/kubeadm_join.go")
 PROGRAM = os.path.join(cluster.ROOT, "build/kubeadm_join")
 
 

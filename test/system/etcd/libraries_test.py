@@ -15,16 +15,19 @@ fetched is reported as skipped.
 """
 import concurrent.futures
 import json
+import os
 import select
 import subprocess
+import sys
 import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import foreign
-import tls_test
-
-PASSWORD = "pa55-w0rd"
+import tls_setup
+from etcd_users import PASSWORD, make_users
 
 
 def line_of(process):
@@ -65,7 +68,7 @@ def etcdctl(run, command, access):
                           stderr=subprocess.DEVNULL, text=True)
         seen = line_of(watch) and watch.stdout.readline() and watch.stdout.readline().strip()
         watch.kill()
-        refusal = tls_test.command(run, *command, "put", "forbidden", value)[1]
+        refusal = tls_setup.command(run, *command, "put", "forbidden", value)[1]
         return f"{got} {seen}" if seen and "permission denied" in refusal else f"error {seen!r} {refusal!r}"
     return one_round
 
@@ -111,18 +114,6 @@ def all_succeed(clients, when):
             raise cluster.Failure(f"{failure}; its last errors: {client.errors[-3:]}") from None
 
 
-def make_users(made, names):
-    """From now on the harness is root."""
-    one = made.members[0].api
-    for name in ["root", *names]:
-        one.UserAdd(api.AuthUserAddRequest(name=name, password=PASSWORD))
-        one.RoleAdd(api.AuthRoleAddRequest(name=name))
-        one.RoleGrantPermission(api.AuthRoleGrantPermissionRequest(name=name, perm={"permType": 2, "key": name.encode()}))
-        one.UserGrantRole(api.AuthUserGrantRoleRequest(user=name, role=name))
-    one.AuthEnable(api.AuthEnableRequest())
-    made.metadata = [("token", one.Authenticate(api.AuthenticateRequest(name="root", password=PASSWORD)).token)]
-
-
 def history(made, key):
     one, values, revision = made.leader().api, set(), 0
     while kvs := one.Range(api.RangeRequest(key=key, revision=revision), metadata=made.metadata).kvs:
@@ -140,15 +131,15 @@ def test(run):
             cluster.skip_part(f"{name}: {missing}")
     if not commands:
         cluster.skip("no client library is available")
-    authority = tls_test.Authority(run.folder, "authority")
+    authority = tls_setup.Authority(run.folder, "authority")
     for name in ("member", "client"):
         authority.issue(name)
     made = run.cluster(extra=["--cert-file", authority.file("member"), "--key-file", authority.file("member", "key"),
                               "--client-cert-auth", "--trusted-ca-file", authority.path, "--bcrypt-cost=4",
                               "--auth-token-ttl=3600"])
-    tls_test.start(made, authority, ["member"] * 3)
+    tls_setup.start(made, authority, ["member"] * 3)
     make_users(made.wait_ready(), commands)
-    access = {"endpoints": ",".join(map(tls_test.https, made.members)), "cacert": authority.path,
+    access = {"endpoints": ",".join(map(tls_setup.https, made.members)), "cacert": authority.path,
               "cert": authority.file("client"), "key": authority.file("client", "key")}
     over = threading.Event()
     clients = [Client(name, CLIENTS[name][0](run, command, {**access, "user": name, "password": PASSWORD}), over)
@@ -158,7 +149,7 @@ def test(run):
         leader = made.leader()
         leader.kill()
         all_succeed(clients, f"after the death of {leader.name}")
-        leader.start("--listen-client-urls", tls_test.https(leader), *tls_test.peer_flags(authority, "member"))
+        leader.start("--listen-client-urls", tls_setup.https(leader), *tls_setup.peer_flags(authority, "member"))
         made.wait_ready()
     over.set()
     check = cluster.Checks()

@@ -18,11 +18,12 @@ import threading
 import urllib.request
 import zlib
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import foreign
+import grpc
 import http2
 
 MIB = 1 << 20

@@ -14,14 +14,16 @@ import json
 import os
 import signal
 import subprocess
+import sys
 import threading
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import foreign
+import grpc
 
 NAME, COUNTER, TTL = "/locks/one", b"/locks/counter", "3"
 LINE = {"key": NAME.encode() + b"/", "range_end": NAME.encode() + b"0"}

@@ -15,15 +15,17 @@ import re
 import select
 import signal
 import subprocess
+import sys
 import threading
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
-import libraries_test
-import tls_test
+import etcd_users
+import grpc
+import tls_setup
 
 EXAMPLES = os.path.join(cluster.ROOT, "examples")
 FOREVER = ["--", "sh", "-c", "sleep 600 & echo $! $SYNOD_TOKEN; wait"]
@@ -50,7 +52,7 @@ class Stage:
         self.first = self.made.leader()
         self.others = [m for m in self.made.members if m is not self.first]
         self.struck = threading.Barrier(len(stories), lambda: strike(self), 120)
-        self.environment = {**run.environment(), "PYTHONPATH": os.path.dirname(os.path.abspath(__file__)),
+        self.environment = {**run.environment(), "PYTHONPATH": cluster.LIB,
                             "PATH": f"{os.path.dirname(os.path.abspath(run.binary))}:{os.environ['PATH']}",
                             "ETCDCTL_ENDPOINTS": ",".join(m.endpoint for m in [self.first, *self.others])}
         cluster.side_by_side([lambda story=story: story(self) for story in stories])
@@ -327,17 +329,17 @@ def example_shared_file(s):
 
 
 def with_tls_and_users(run, check):
-    authority = tls_test.Authority(run.folder, "authority")
+    authority = tls_setup.Authority(run.folder, "authority")
     for name in ("member", "client"):
         authority.issue(name)
     made = run.cluster(1, ["--cert-file", authority.file("member"), "--key-file", authority.file("member", "key"),
                            "--bcrypt-cost=4", "--front-threads=1"], "users")
-    tls_test.start(made, authority, ["member"])
-    libraries_test.make_users(made.wait_ready(), ["ann"])
+    tls_setup.start(made, authority, ["member"])
+    etcd_users.make_users(made.wait_ready(), ["ann"])
     made.members[0].api.RoleGrantPermission(api.AuthRoleGrantPermissionRequest(
         name="ann", perm={"permType": 2, "key": b"ann/", "range_end": b"ann0"}), metadata=made.metadata)
-    environment = {**run.environment(), "SYNOD_ENDPOINTS": tls_test.https(made.members[0]),
-                   "SYNOD_CACERT": authority.path, "SYNOD_USER": f"ann:{libraries_test.PASSWORD}"}
+    environment = {**run.environment(), "SYNOD_ENDPOINTS": tls_setup.https(made.members[0]),
+                   "SYNOD_CACERT": authority.path, "SYNOD_USER": f"ann:{etcd_users.PASSWORD}"}
     made.members[0].api.Lock(api.LockRequest(name=b"secret"), metadata=made.metadata)
 
     def code(words):

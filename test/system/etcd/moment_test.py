@@ -4,13 +4,17 @@ restart; a write with --commit-wait returns only when its moment is over on ever
 over TLS, and as a user."""
 import datetime
 import json
+import os
 import ssl
+import sys
 import time
 import urllib.request
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
-from backup_test import tool
+from backups import tool
 
 UNCERTAINTY_MS = 150
 

@@ -8,13 +8,15 @@ nothing, whose answers must not be held in memory; then a compaction that overta
 import concurrent.futures
 import os
 import random
+import sys
 import threading
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 
 KEYS = 30000
 VALUE = 1000

@@ -7,10 +7,14 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
+import os
 import pathlib
 import shutil
 import socket
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster

@@ -9,7 +9,10 @@ import itertools
 import logging
 import os
 import subprocess
+import sys
 import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import jute

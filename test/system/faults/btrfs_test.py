@@ -10,12 +10,15 @@ This needs root, loop devices and mkfs.btrfs. It runs in a mount namespace of it
 import os
 import shutil
 import signal
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import grpc
-from disk_test import FULL, do, fill
+from disks import FULL, do, fill
 
 IMAGE_MIB = 400
 VALUE = os.urandom(50000)

@@ -25,35 +25,19 @@ import sys
 import threading
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 import verdict
 from clients import Client, Prober, Watcher
+from disks import FULL, do, fill
 from history import KEYS, Operation
 
 IMAGE_MIB = 160
 BULK = 60000  # bytes of a value that is to fill the log
 INSIDE = "SYNOD_DISK_TEST_INSIDE"
-
-
-def do(*command, fails=False):
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode != 0 and not fails:
-        raise cluster.Failure(f"{' '.join(command)}: {done.stderr.strip()}")
-    return done.returncode == 0
-
-
-def fill(path):
-    """A file that takes all the space that there is."""
-    with open(path, "ab", buffering=0) as file:
-        for size in (1 << 20, 1 << 12, 512):
-            try:
-                while file.write(b"\xaa" * size) == size:
-                    pass
-            except OSError:
-                pass
 
 
 class Disk:
@@ -114,7 +98,6 @@ class Disk:
         self.repair()
 
 
-FULL = "this member refuses writes until there is free space"
 ROOM = "this member accepts writes"
 OTHERS_FULL = "the disks of other members are full"
 

@@ -10,23 +10,26 @@ Each time the advice of `synod status` is followed. With --browser the dashboard
 """
 import contextlib
 import json
+import os
 import pathlib
 import re
 import shutil
 import socket
 import struct
 import subprocess
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import grpc
+from all_protocols import Fronts, Watcher, data_probes
 from browser import Browser
-from catchup_test import Fronts, Watcher
-from incident_test import HEALTHY, page_says
-from joiner_test import data_probes
-from tls_test import command
+from dashboard_page import HEALTHY, page_says
+from tls_setup import command
 
 SNAPSHOT_HEADER = 64
 

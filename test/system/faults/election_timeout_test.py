@@ -8,8 +8,10 @@ import os
 import signal
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-import failover_test
+import leader_loss
 from stalls import Stalls
 
 FAST, SLOW = 0.6, 0.8  # seconds without a write
@@ -17,7 +19,7 @@ STALL = 0.03  # members that are stalled for this long wait noticeably longer
 
 
 def pause_after_freeze(made):
-    pauses = failover_test.lose_leaders(made, 0, 1)[signal.SIGSTOP]
+    pauses = leader_loss.lose_leaders(made, 0, 1)[signal.SIGSTOP]
     made.stop()
     return pauses[0]
 
@@ -25,7 +27,7 @@ def pause_after_freeze(made):
 def by_default(run, check):
     made = run.cluster(name="default").start()
     with Stalls(run.folder) as stalls:
-        pause = failover_test.lose_leaders(made, 0, 1)[signal.SIGSTOP][0]
+        pause = leader_loss.lose_leaders(made, 0, 1)[signal.SIGSTOP][0]
     made.stop()
     if pause >= FAST and stalls.longest > STALL:
         cluster.skip_part(f"fast failover needs a quieter machine: {stalls}")

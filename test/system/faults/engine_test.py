@@ -5,22 +5,16 @@ A client at each member writes one thing after the other and reads it back, whil
 changed by `synod member engine`. No request may fail; how long the slowest write waited is told. In
 the end all members agree on every key.
 """
-import json
-import subprocess
+import os
 import sys
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 from cluster import ENGINES
+from engine_rounds import member_engine
 from writers import Pulse, Writer
-
-
-def member_engine(run, member, *arguments):
-    done = subprocess.run([run.binary, "member", "engine", *arguments, "--json", "--endpoints",
-                           member.endpoint], text=True, capture_output=True, check=False)
-    if done.returncode != 0:
-        raise cluster.Failure(f"member engine {' '.join(arguments)}: {done.stderr.strip()}")
-    return json.loads(done.stdout)
 
 
 def test(run):

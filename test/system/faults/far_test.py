@@ -3,8 +3,11 @@
 trip between any two. They elect a leader and serve; one that comes back gets what it missed about as
 fast as if it were near; and a leader that dies is replaced.
 """
+import os
 import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api

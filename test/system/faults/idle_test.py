@@ -12,10 +12,11 @@ import subprocess
 import sys
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 
 BATCH = 100
 

@@ -19,14 +19,15 @@ import subprocess
 import sys
 import threading
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 from browser import Browser
-from tls_test import Authority, command, peer_flags
+from dashboard_page import HEALTHY, page_says
+from tls_setup import Authority, command, peer_flags
 
-HEALTHY = "Healthy: one more failure is safe"
 SILENT = r"Degraded: {0} is silent since \d\d:\d\d, no further failure is safe"
 DOWN = SILENT.replace("silent", "down")
 
@@ -185,16 +186,6 @@ FAILURES = [
 ]
 
 
-def page_says(browser, verdict, finding=""):
-    def holds():
-        lines = browser.text("#summary").split("\n")
-        return re.fullmatch(verdict, lines[0]) and re.search(finding, " ".join(lines)) and " ".join(lines)
-    try:
-        return cluster.wait_until(f"the page says {verdict}", holds, 90, 0.3)
-    except cluster.Failure as failure:
-        raise cluster.Failure(f"{failure}\n{browser.text()}\n{browser.errors}") from None
-
-
 def incident(site, number, browser=None):
     name, stage, code, verdict, finding = FAILURES[number - 1]
     verdict = verdict.format(*(m.name for m in site.drawn))
@@ -238,7 +229,7 @@ def hold(site, number):
 
 
 def test(run):
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{run.folder}/bad_machine.so", f"{cluster.ROOT}/test/system/bad_machine.c"], check=True)
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", f"{run.folder}/bad_machine.so", f"{cluster.LIB}/bad_machine.c"], check=True)
     authority = Authority(run.folder, "authority")
     authority.issue("good")
     Authority(run.folder, "foreign").issue("forged")

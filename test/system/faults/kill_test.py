@@ -14,9 +14,12 @@ saw without that watch (both: verdict.py). Besides:
  - the check finds errors that are planted into this very history.
 """
 import collections
+import os
 import signal
 import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import verdict

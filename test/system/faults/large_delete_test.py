@@ -6,10 +6,13 @@ Meanwhile each member keeps a lease of 3 s alive. Add --set=election-timeout=100
 """
 import concurrent.futures
 import contextlib
+import os
 import signal
 import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api

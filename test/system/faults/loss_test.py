@@ -17,10 +17,11 @@ import shutil
 import subprocess
 import sys
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 
 VALUE = b"x" * 30000
 

@@ -10,15 +10,17 @@ The election timeout is longer, but a machine may stand still for that long too,
 loses the leadership by rights. So the test feels the machine's pulse, and what failed while it missed
 a beat is told, and not held against anybody.
 """
+import os
 import shutil
 import subprocess
 import sys
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 from writers import Pulse, Writer
 
 

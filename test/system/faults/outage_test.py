@@ -15,9 +15,13 @@ after service resumes.
 """
 import concurrent.futures
 import contextlib
+import os
 import signal
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster

@@ -4,10 +4,14 @@ leader and a lost holder. A watch from the revision of a covered read misses not
 import bisect
 import itertools
 import json
+import os
 import statistics
 import subprocess
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
@@ -15,7 +19,7 @@ import grpc
 import verdict
 from clients import Client, Prober, Watcher, as_event
 from history import as_found
-from regions_test import THREE, cut, synod
+from region_links import THREE, cut, synod
 
 PREFIXES = {"m1": "h/0", "m2": "h/1", "m3": "h/0"}
 COVERED, OTHER = b"h/0-timed", b"h/other"

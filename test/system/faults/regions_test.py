@@ -2,20 +2,24 @@
 """Three regions with default timers. Lease reads, local reads and direct acknowledgements stay linearizable through a lost region,
 a cut link and a rolling restart. Everything also works at round trips of 700 ms, and for distant clients and proxies."""
 import json
+import os
 import signal
 import statistics
 import subprocess
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import grpc
 import verdict
 from clients import Client, Prober, Watcher
+from region_links import THREE, cut, synod
 
 import proxy
 
-THREE = {("m1", "m2"): 70, ("m1", "m3"): 140, ("m2", "m3"): 200}
 FARTHEST = dict.fromkeys(THREE, 700)
 KEY = b"h/timed"
 
@@ -33,25 +37,6 @@ def read_ms(member):
         member.api.Range(api.RangeRequest(key=KEY), timeout=30)
         times.append((time.monotonic() - began) * 1000)
     return statistics.median(times)
-
-
-def synod(made, *words, endpoints=None):
-    where = ["--endpoints", endpoints or made.members[0].client_url]
-    return subprocess.run([made.run.binary, *words, *where, *made.client_flags(cluster.production.ROOT)], env=made.run.environment(),
-                          capture_output=True, text=True, timeout=90, check=False)
-
-
-def cut(made, prober, pairs, connected):
-    for a, b in pairs:
-        made.proxy.cut(a, b, "drop")
-        made.proxy.cut(b, a, "drop")
-    time.sleep(2)
-    prober.must_write(connected)
-    time.sleep(1)
-    for a, b in pairs:
-        made.proxy.cut(a, b, "pass")
-        made.proxy.cut(b, a, "pass")
-    prober.write_through_each()
 
 
 def faults(run, check, mode):

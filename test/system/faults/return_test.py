@@ -8,9 +8,12 @@ import signal
 import sys
 import tempfile
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
-from restore_test import fails_to_put, get, put, says
+from etcd_keys import fails_to_put, get, put
+from member_process import says
 
 
 def move(member, target):

@@ -13,7 +13,7 @@ import cluster
 import soak_clients
 from consul_clients import Program, write
 from fault_proxy import FaultProxy
-from tls_test import Authority, openssl, peer_flags
+from tls_setup import Authority, openssl, peer_flags
 
 QUOTA = 4 << 20
 CERTIFICATE_LIFE_S = 1200

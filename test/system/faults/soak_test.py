@@ -21,7 +21,10 @@ import os
 import random
 import shutil
 import signal
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import cluster

@@ -5,15 +5,17 @@ SIGTERM to the leader hands the leadership over before the process ends: writes 
 member hardly notice, the term grows by one, and the process dies by the very signal, as etcd does.
 """
 import json
+import os
 import re
 import signal
 import sys
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 
 
 def check_http(check, member, system):

@@ -9,14 +9,17 @@ import json
 import os
 import ssl
 import subprocess
+import sys
 import threading
 import time
 import urllib.parse
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import consul_cluster
 import consul_programs
-from tls_test import Authority
+from tls_setup import Authority
 
 MASTER, READER = "11111111-master-token", "22222222-2222-2222-2222-222222222222"
 SAMPLE = {"app/empty": (b"", 0), "app/binary": (bytes(range(256)), 2**64 - 1), "app/folder/": (b"", 2**63),

@@ -8,14 +8,17 @@ import pty
 import shutil
 import signal
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_programs
 import etcd_api as api
 import foreign
 import zookeeper_real
+from background_command import Command
 from copy_sources import Consul, Etcd, Target, ZooKeeper, names
-from source_away_test import Command
 
 ITSELF = ("is a member of this cluster", "same cluster")
 REPLACED = "restored or replaced"

@@ -7,10 +7,12 @@ import sys
 import urllib.request
 from typing import Any
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
 import shards
-import tls_test
+import tls_setup
 from shards import put
 
 MODES = (["--once"], ["--live"])
@@ -119,13 +121,13 @@ def access(run: Any) -> None:
 
 def certificate_login(run: Any) -> None:
     """etcd 3.4 has no AuthStatus, and a client with a certificate has no token."""
-    ca = tls_test.Authority(run.folder, "ca")
+    ca = tls_setup.Authority(run.folder, "ca")
     ca.issue("server")
     ca.issue("root", "/CN=root")
     old = run.cluster(1, ["--cert-file", ca.file("server"), "--key-file", ca.file("server", "key"), "--trusted-ca-file", ca.path,
                           "--client-cert-auth", "--bcrypt-cost=4"], "certificates", server=["etcd"])
     member = old.members[0]
-    url = tls_test.https(member)
+    url = tls_setup.https(member)
     member.start("--listen-client-urls", url)  # with both schemes on one port, etcd 3.4 sometimes refuses plain gRPC
     files = {"cacert": ca.path, "cert": ca.file("root"), "key": ca.file("root", "key")}
     login = ["--endpoints", url, *(f"--{flag}={path}" for flag, path in files.items())]

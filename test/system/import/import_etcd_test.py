@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """`synod import` from a real etcd: afterwards no client can tell the two apart by keys, revisions, events or leases."""
 import json
+import os
 import shutil
 import signal
 import subprocess
@@ -8,10 +9,12 @@ import sys
 import threading
 import types
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
 import shards
-from backup_test import etcdctl, restore
+from backups import etcdctl, restore
 
 ALL = {"key": b"\0", "range_end": b"\0"}
 

@@ -3,32 +3,22 @@
 import gzip
 import os
 import struct
+import sys
 import zlib
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import jute
-from backup_test import tool
-from import_test import Synod
+from backups import tool
+from zookeeper_import import Synod, sized, snapshot
 
 E1, E2 = 1 << 32, 2 << 32
-
-
-def sized(data):
-    return struct.pack(">i", len(data)) + data
 
 
 def stat(zxid, creates=0, pzxid=None):
     """czxid, mzxid, pzxid, ctime, mtime, version, cversion, aversion and owner, as a digest covers them."""
     return struct.pack(">5q3iq", zxid, zxid, zxid if pzxid is None else pzxid, 0, 0, 0, creates, 0, 0)
-
-
-def snapshot(*nodes):
-    """`nodes` are pairs of a path below the root and the zxid that created it."""
-    data = b"ZKSN" + struct.pack(">iqii", 2, -1, 0, 0)
-    for path, zxid in ((b"", 0), (b"/zookeeper", 0), *nodes):
-        data += sized(path) + sized(b"") + struct.pack(">5q3i2q", -1, zxid, zxid, 0, 0, 0, 0 if path else len(nodes), 0, 0, zxid)
-    data += sized(b"/")
-    return data + struct.pack(">q", zlib.adler32(data)) + sized(b"/")
 
 
 def digest(*nodes):

@@ -2,6 +2,7 @@
 """The target knows the state of its import: the status, the reserved leases, and --zoo-cfg."""
 import json
 import logging
+import os
 import re
 import signal
 import socket
@@ -11,8 +12,10 @@ import sys
 import urllib.request
 from typing import Any
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-from zoo_cfg_test import Server
+from zoo_cfg import Server
 from zookeeper_real import word
 
 FIRST_LEASE = 0x8073796E6F640000

@@ -9,15 +9,18 @@ import os
 import signal
 import socket
 import subprocess
+import sys
 import threading
 
-from kazoo.client import KazooClient
-from kazoo.exceptions import KazooException
-from kazoo.security import ANYONE_ID_UNSAFE, ACL, make_digest_acl
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import zookeeper_real
-from backup_test import restore, tool
+from backups import restore, tool
+from kazoo.client import KazooClient
+from kazoo.exceptions import KazooException
+from kazoo.security import ACL, ANYONE_ID_UNSAFE, make_digest_acl
+from zookeeper_import import Synod
 
 SECRET = [make_digest_acl("ann", "secret", all=True), ACL(1, ANYONE_ID_UNSAFE)]
 
@@ -55,22 +58,6 @@ def churn(random, client, going):
                            lambda: client.set_acls(path, SECRET), lambda: client.delete(path, recursive=True)])()
         except KazooException:
             pass
-
-
-class Synod:
-    """One member, with what this test uses of zookeeper_real.Server."""
-
-    def __init__(self, run, name, address=None):
-        self.address = address or f"127.0.0.1:{run.take_ports(1)[0]}"
-        self.cluster = run.cluster(1, name=name)
-        self.member = self.cluster.members[0]
-        self.kill = self.member.kill
-        self.importer = [run.binary, "import", "zookeeper", "--endpoints", self.member.endpoint, "--timeout", "60s"]
-
-    def start(self, *flags):
-        self.member.start("--listen-zookeeper-urls", f"http://{self.address}", *flags)
-        self.cluster.wait_healthy()
-        return self
 
 
 def accept_importer(address):

@@ -4,10 +4,13 @@
 No acknowledged write is lost, the history is linearizable, and etcd refuses direct writes afterwards. A killed mover is
 repaired by a rerun or by --abort. The pause is printed. --acceptance requires it to be below 1 s, and needs a quiet machine.
 """
+import os
 import shutil
 import signal
 import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
@@ -15,7 +18,7 @@ import foreign
 import shards
 import verdict
 from clients import Client, Leaseholder, Watcher
-from proxy_failover_test import Renewer
+from keep_alive import Renewer
 from shards import OK, get, outcome, put
 
 from proxy import Proxy

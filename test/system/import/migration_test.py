@@ -12,14 +12,17 @@ import signal
 import socket
 import socketserver
 import subprocess
+import sys
 import threading
 from pathlib import Path
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
 import consul_programs
 import zookeeper_real
-from apply_test import Site, host, meanwhile
+from apply_site import Site, host, meanwhile
 from kazoo.client import KazooClient
 from kazoo.security import make_digest_acl
 
@@ -32,7 +35,7 @@ class Migration:
     def __init__(self, run, check, page):
         self.run, self.check, self.source, self.variables = run, check, None, {}
         text = Path(cluster.ROOT, PAGES[page]).read_text()
-        blocks = re.findall(r"<!-- run by: test/system/migration_test.py -->\n\n((?:    .*\n)+)", text)
+        blocks = re.findall(r"<!-- run by: test/system/import/migration_test.py -->\n\n((?:    .*\n)+)", text)
         lines = [line.strip() for line in "".join(blocks).splitlines()]
         self.commands = [line for line in lines if line.startswith("synod import")]
         check.equal("the page prepares the cluster as this test does",

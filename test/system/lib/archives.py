@@ -21,7 +21,7 @@ def bad_machine(run: cluster.Run, **faults: str) -> dict[str, str]:
     """The variables for a process that has the given faults of bad_machine.c."""
     library = os.path.join(run.folder, "bad_machine.so")
     if not os.path.exists(library):
-        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, f"{cluster.ROOT}/test/system/bad_machine.c"], check=True)
+        subprocess.run(["cc", "-shared", "-fPIC", "-o", library, f"{cluster.LIB}/bad_machine.c"], check=True)
     return {"LD_PRELOAD": library, **faults,
             "ASAN_OPTIONS": f"{os.environ.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"}
 

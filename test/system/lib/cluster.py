@@ -34,7 +34,8 @@ import etcd_api as api
 import production
 from fault_proxy import FaultProxy
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+LIB = os.path.dirname(os.path.abspath(__file__))
+ROOT = os.path.normpath(os.path.join(LIB, "../../.."))
 ENGINES = sorted(entry.name for entry in os.scandir(os.path.join(ROOT, "src/consensus")) if entry.is_dir() and entry.name != "shared")
 LEVEL = os.environ.get("SYNOD_TEST_LEVEL", "normal")
 SKIPPED = 77  # the exit status of a skipped test, as in Automake and CTest
@@ -441,7 +442,7 @@ class Cluster:
 
 
 def is_system_test():
-    return os.path.dirname(os.path.realpath(sys.argv[0])) == os.path.dirname(os.path.realpath(__file__))
+    return os.path.realpath(sys.argv[0]).startswith(os.path.realpath(f"{ROOT}/test/system") + "/")
 
 
 class Run:

@@ -32,3 +32,11 @@ def rounds(run: cluster.Run, flags: Sequence[str]) -> Iterator[str]:
         if puts < PUTS_A_SECOND // 10:
             raise cluster.Failure(f"under {engine}, the concurrent writers made only {puts} puts")
         cluster.say(f"  ok      {engine}: {puts} concurrent puts")
+
+
+def member_engine(run, member, *arguments):
+    done = subprocess.run([run.binary, "member", "engine", *arguments, "--json", "--endpoints",
+                           member.endpoint], text=True, capture_output=True, check=False)
+    if done.returncode != 0:
+        raise cluster.Failure(f"member engine {' '.join(arguments)}: {done.stderr.strip()}")
+    return json.loads(done.stdout)

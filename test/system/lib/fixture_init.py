@@ -14,7 +14,7 @@ from pathlib import Path
 
 import cluster
 import fixture
-from init_test import contents, differing, replace, variables
+from init_directory import contents, differing, replace, variables
 
 WRITTEN_S = 1_000_000_000
 YEAR_S = 365 * 86400

@@ -3,9 +3,11 @@
 It speaks HTTP/2 itself, because gRPC's library for Python is too slow for that on a busy machine."""
 import collections
 import json
+import queue
 import select
 import ssl
 import struct
+import threading
 import time
 from collections.abc import Iterable
 from typing import Any
@@ -13,6 +15,7 @@ from typing import Any
 import cluster
 import etcd_api as api
 import gateway_client
+import grpc
 import http2
 
 WINDOW_MAX = 2 ** 31 - 1
@@ -116,3 +119,27 @@ class KeepAlive:
             return
         self.renewed[lease] += 1
         self.due.append((time.monotonic() + ttl / 3, lease))
+
+
+class Renewer(threading.Thread):
+    """Renews a lease as etcd's client does: on one stream, which it reopens only after an error."""
+
+    def __init__(self, front, ttl):
+        super().__init__(daemon=True)
+        self.api, self.running, self.expired, self.renewals = api.Api(front.endpoint), True, False, 0
+        self.lease = self.api.LeaseGrant(api.LeaseGrantRequest(TTL=ttl), timeout=30).ID
+
+    def run(self):
+        request = api.LeaseKeepAliveRequest(ID=self.lease)
+        while self.running:
+            requests = queue.Queue()
+            requests.put(request)
+            try:
+                for reply in self.api.LeaseKeepAlive(iter(requests.get, None)):
+                    self.expired |= reply.TTL <= 0
+                    self.renewals += 1
+                    time.sleep(0.5)
+                    requests.put(request if self.running else None)
+            except grpc.RpcError:
+                time.sleep(0.05)
+            requests.put(None)

@@ -15,8 +15,8 @@ from pathlib import Path
 import cluster
 import foreign
 import kubelet_node
-from kubernetes_test import KUBERNETES
-from package_test import make_package
+from debian_package import make_package
+from kube_apiserver import KUBERNETES
 
 HELM = "4.2.0"
 PAUSE = "#include <signal.h>\n#include <unistd.h>\nint main(void) { signal(SIGTERM, _exit); for (;;) pause(); }"

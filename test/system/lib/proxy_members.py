@@ -6,7 +6,7 @@ from typing import Any
 import cluster
 import etcd_api as api
 import foreign
-import upgrade_test
+import releases
 
 
 def parser(description: str) -> argparse.ArgumentParser:
@@ -30,7 +30,7 @@ def server(run: cluster.Run) -> Any:
         with cluster.exclusively("etcd"):
             return foreign.etcd()
     if kind == "old":
-        return [upgrade_test.release(), "serve"]
+        return [releases.release(), "serve"]
     return ["etcd"] if kind == "etcd" else None
 
 

@@ -4,6 +4,7 @@ import concurrent.futures
 import itertools
 import json
 import os
+import pathlib
 import queue
 import subprocess
 import threading
@@ -13,6 +14,8 @@ import traceback
 import cluster
 import etcd_api as api
 import grpc
+
+from proxy import Proxy
 
 MOVED = ("FAILED_PRECONDITION", "synod: prefix moved")
 MOVING = ("UNAVAILABLE", "synod: prefix is moving")
@@ -413,3 +416,17 @@ def main(parts, arguments):
                 process.kill()
         check.finish()
     cluster.main(test, arguments)
+
+
+PREFIX = b"app/"
+
+
+def proxy_for(run, made, prefix=PREFIX):
+    return Proxy(run, made.endpoints, "--prefix", prefix.decode()).start()
+
+
+def etcdctl(run, front, name, *words):
+    """Starts it, and returns the process and the path of its output."""
+    path = pathlib.Path(run.folder, name + ".out")
+    with open(path, "wb") as out:
+        return run.spawn(["etcdctl", "--endpoints", front.endpoint, "--dial-timeout=60s", *words], stdout=out, stderr=out), path

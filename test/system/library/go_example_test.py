@@ -1,13 +1,17 @@
 #!/usr/bin/python3
 """examples/go/lock.go, run as its header says, logs in to a cluster from `synod init` and waits for a lock that `synod lock` holds."""
+import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import foreign
-from apply_test import Site
+from apply_site import Site
 
 EXAMPLE = Path(cluster.ROOT, "examples/go/lock.go")
 LOCK = "app/locks/deploy"

@@ -13,6 +13,8 @@ import tempfile
 import zipfile
 from pathlib import Path
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 from python_client.rig import readme_blocks
 

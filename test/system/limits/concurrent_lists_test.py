@@ -3,13 +3,17 @@
 
 No call may hang or fail, not even in an attempt that the client would repeat. No event may be missing.
 """
+import os
 import subprocess
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import foreign
 import production
-from prompt_readers_test import metric
+from slow_readers import metric
 
 from proxy import Proxy
 

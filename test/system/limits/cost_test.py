@@ -5,7 +5,11 @@ Each protocol has a function that grows its collections, and a table of commands
 """
 import hashlib
 import itertools
+import os
 import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_growth

@@ -5,8 +5,12 @@ and sessions stay, and abandoned ones expire.
 The links between the members are slow, so that the flood fills the backlog on any machine. All clients share one host.
 """
 import contextlib
+import os
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster

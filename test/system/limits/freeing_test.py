@@ -7,6 +7,8 @@ import os
 import subprocess
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import consul_cluster
 import consul_wire

@@ -4,9 +4,12 @@
 Each crowd asks for several output budgets and reads nothing. Healthy clients of every protocol must then get large responses before
 the member cuts off any frozen one, which takes 5 s.
 """
-import socket
+import os
 import struct
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
@@ -14,49 +17,22 @@ import etcd_api as api
 import http2
 import jute
 import resp
-from hungry_test import window
-from prompt_readers_test import QUOTA, WIDE, grpc_frames, http_call, metric
+from slow_readers import KEEP_ALIVE, QUOTA, RANGE, TXN, WATCH, WIDE, call, frames, freeze, http_call, metric, watch_of, window
 
 from proxy import Proxy
 
 FROZEN = 40
 SIZE = 900_000
 HALF = 340_000  # Consul's values are smaller, so it gets two, which have SIZE in base64
-RANGE, TXN, WATCH = "/etcdserverpb.KV/Range", "/etcdserverpb.KV/Txn", "/etcdserverpb.Watch/Watch"
-KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 
 
 def value(number, size=SIZE):
     return (b"%d " % number).ljust(size, b"v")
 
 
-def freeze(port, request):
-    client = socket.socket()
-    client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16384)
-    client.settimeout(60)
-    client.connect(("127.0.0.1", port))
-    client.sendall(request)
-    return client
-
-
-def call(path, message, stream=1):
-    return grpc_frames(path, message.SerializeToString(), stream, path not in (WATCH, KEEP_ALIVE))
-
-
-def watch_of(key, **options):
-    return api.WatchRequest(create_request=api.WatchCreateRequest(key=key, **options))
-
-
 def txn_of(key):
     return api.TxnRequest(success=[api.RequestOp(request_put=api.PutRequest(key=b"mark")),
                                    api.RequestOp(request_range=api.RangeRequest(key=key))])
-
-
-def frames(client):
-    """Yields the type, stream and payload of each HTTP/2 frame."""
-    source = client.makefile("rb")
-    while len(header := source.read(9)) == 9:
-        yield header[3], int.from_bytes(header[5:], "big"), source.read(int.from_bytes(header[:3], "big"))
 
 
 def fill(member):

@@ -11,16 +11,16 @@ machine makes everybody wait, a member that serves others first works for second
 """
 import os
 import pathlib
-import socket
-import struct
+import sys
 import threading
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
-import http2
+import grpc
+from slow_readers import Hungry
 
 KEYS = 100
 VALUE = 1 << 20
@@ -35,30 +35,6 @@ BIG = {"key": b"big/", "range_end": b"big0"}
 
 def resident_mib(member):
     return cluster.resident_bytes(member.process.pid) / 2**20
-
-
-def window(size):
-    """SETTINGS with this window for streams, and as much for the connection."""
-    opened = http2.frame(http2.SETTINGS, struct.pack(">HI", 4, size))
-    if size > 65535:
-        opened += http2.frame(http2.WINDOW, struct.pack(">I", size - 65535))
-    return http2.PREFACE + opened
-
-
-class Hungry:
-    """A client that sends its requests and never reads. With a window of 0 it is the protocol that
-    keeps the answers back, with a large one only the socket."""
-
-    def __init__(self, member, path, messages, size=2**31 - 1, end=True):
-        self.socket = socket.socket()
-        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
-        self.socket.connect(("127.0.0.1", member.client_port))
-        body = b"".join(b"\0" + struct.pack(">I", m.ByteSize()) + m.SerializeToString()
-                        for m in messages)
-        self.socket.sendall(window(size) + http2.call(body, path=path, end=end))
-
-    def close(self):
-        self.socket.close()
 
 
 class Prober(threading.Thread):

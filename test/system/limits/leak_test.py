@@ -3,10 +3,13 @@
 `synod top` name it, and everything is returned when its connections close."""
 import contextlib
 import json
+import os
 import socket
 import subprocess
 import sys
 import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster

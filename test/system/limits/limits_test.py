@@ -17,10 +17,11 @@ import socket
 import sys
 import threading
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 
 FULL = "etcdserver: mvcc: database space exceeded"
 BUSY = "etcdserver: too many requests"

@@ -3,13 +3,15 @@
 import base64
 import contextlib
 import functools
-import http.client
 import json
+import os
 import re
 import signal
 import subprocess
-import threading
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
@@ -17,31 +19,7 @@ import etcd_api as api
 import grpc
 import jute
 import resp
-
-LOCAL = "127.0.0.1"
-
-
-def encoded(text):
-    return base64.b64encode(text.encode()).decode()
-
-
-class Http:
-    """One keep-alive connection from a loopback address."""
-
-    def __init__(self, port, source=LOCAL, token=None):
-        self.connection = http.client.HTTPConnection(LOCAL, port, 60, (source, 0))
-        self.headers = {"Authorization": token} if token else {}
-
-    def request(self, method, path, body=None):
-        self.connection.request(method, path, body, self.headers)
-        reply = self.connection.getresponse()
-        return reply.status, reply.read().decode()
-
-    def post(self, path, **fields):
-        return self.request("POST", path, json.dumps(fields))
-
-    def put(self, key, value="v"):
-        return self.post("/v3/kv/put", key=encoded(key), value=encoded(value))
+from top_load import LOCAL, Http, encoded, repeating, row
 
 
 def top(member, token=None):
@@ -51,10 +29,6 @@ def top(member, token=None):
     status, text = Http(member.client_port, token=token).post("/synod/v1/top/load", limit=2000)
     assert status == 200, text
     return {"clients": [], "users": [], "prefixes": [], "slow": [], **json.loads(text, object_hook=decode)}
-
-
-def row(rows, name):
-    return next((one for one in rows if one.get("name") == name), {})
 
 
 def synod(member, *arguments):
@@ -69,25 +43,6 @@ def limited(member, *amounts, subject=("--host", LOCAL)):
         yield
     finally:
         synod(member, "limit", "remove", *subject)
-
-
-@contextlib.contextmanager
-def repeating(*steps):
-    """Repeats each step in a thread of its own."""
-    done = threading.Event()
-
-    def repeat(step):
-        while not done.is_set():
-            step()
-    threads = [threading.Thread(target=repeat, args=(step,), daemon=True) for step in steps]
-    for thread in threads:
-        thread.start()
-    try:
-        yield
-    finally:
-        done.set()
-        for thread in threads:
-            thread.join()
 
 
 def flood(member, check):

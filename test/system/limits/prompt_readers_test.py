@@ -5,16 +5,16 @@ The cluster has the quota of the Kubernetes manifest, so the responses are sever
 the leader must stay, and memory must stay within the stated bound. Then clients that do not read use up the budget.
 """
 import base64
-import json
 import os
 import pathlib
 import re
 import selectors
 import signal
-import socket
 import struct
+import sys
 import threading
-import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
@@ -22,37 +22,16 @@ import etcd_api as api
 import http2
 import jute
 import resp
+from slow_readers import QUOTA, REQUESTS, SIZE, SIZES, WIDE, connect, grpc_frames, http_call, metric, read_all
 
 CLIENTS = 200
-SIZE = 500_000
-QUOTA = 256 << 20
 BOUND = 2 * (QUOTA // 16) + CLIENTS * (256 << 10)  # twice the output budget, and 256 KiB per connection
 VALUE = base64.b64encode(os.urandom(SIZE))[:SIZE]
-ENCODED = SIZE * 4 // 3
 SORTED_KEYS = 5000
-WIDE = (http2.PREFACE + http2.frame(http2.SETTINGS, struct.pack(">HI", 4, 1 << 30))
-        + http2.frame(http2.WINDOW, struct.pack(">I", 1 << 30)) + http2.frame(http2.SETTINGS, b"", 1))
-REQUESTS, SIZES = {}, {}  # of the clients whose request, or the size of whose response, differs from the others'
-
-
-def metric(member, name):
-    return float(re.search(rf"(?m)^synod_front_{name} (\S+)", cluster.http_get(member.client_url + "/metrics", 30)[1])[1])
-
-
-def connect(port, first=b""):
-    client = socket.create_connection(("127.0.0.1", port), 60)
-    client.sendall(first)
-    return client
 
 
 def field(number, value):
     return bytes([number << 3 | 2, len(value)]) + value
-
-
-def grpc_frames(path, body, stream, end):
-    data = struct.pack(">BI", 0, len(body)) + body
-    return http2.frame(http2.HEADERS, http2.request(path.encode(), ()), 4, stream) + b"".join(
-        http2.frame(http2.DATA, data[at:at + 16384], int(end and at + 16384 >= len(data)), stream) for at in range(0, len(data), 16384))
 
 
 # Each of these returns a function that connects, a request, and the least size of the response.
@@ -60,11 +39,6 @@ def grpc_frames(path, body, stream, end):
 def grpc_call(member, path, message, end=True):
     body = message if isinstance(message, bytes) else message.SerializeToString()
     return lambda: connect(member.client_port), WIDE + grpc_frames(path, body, 1, end), SIZE
-
-
-def http_call(port, line, body=None):
-    text = "" if body is None else json.dumps(body)
-    return lambda: connect(port), f"{line} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode(), ENCODED
 
 
 def redis_call(member, command):
@@ -183,25 +157,6 @@ def ways(member, redis):
         ("ZooKeeper getData", True, zookeeper_call(member, ("getData", "/big", False)), None),
         ("ZooKeeper sync and getData", False, zookeeper_call(member, ("sync", "/"), ("getData", "/big", True)), None),
     ]
-
-
-def read_all(member, clients, size):
-    """Returns how many clients did not get `size` bytes, and the member's largest resident memory meanwhile."""
-    left, most, deadline = {client: SIZES.pop(client, size) for client in clients}, 0, time.monotonic() + 30
-    with selectors.DefaultSelector() as selector:
-        for client in clients:
-            selector.register(client, selectors.EVENT_READ)
-        while selector.get_map() and time.monotonic() < deadline:
-            most = max(most, cluster.resident_bytes(member.process.pid))
-            for key, _ in selector.select(0.05):
-                try:
-                    got = len(key.fileobj.recv(1 << 20))
-                except ConnectionError:
-                    got = 0
-                left[key.fileobj] -= got
-                if got == 0 or left[key.fileobj] <= 0:
-                    selector.unregister(key.fileobj)
-    return sum(rest > 0 for rest in left.values()), most
 
 
 def crowd(check, member, name, call, write, sanitized):

@@ -12,21 +12,20 @@ import glob
 import json
 import os
 import subprocess
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import grpc
+from etcd_keys import compact
+from member_process import MIB, figure, sanitized
 
-MIB = 1 << 20
 VALUE = 13200  # four fit into a slab page, and leave a fifth of it unused
 KEY = 16
-
-
-def figure(member, file, name):
-    with open(f"/proc/{member.process.pid}/{file}", encoding="ascii") as lines:
-        return next(int(line.split()[1]) for line in lines if line.startswith(name))
 
 
 def bench(member, total, keys, size=VALUE, streams=32, prefix="bench/"):
@@ -36,11 +35,6 @@ def bench(member, total, keys, size=VALUE, streams=32, prefix="bench/"):
                            "--values=random", f"--streams={streams}", f"--prefix={prefix}", "--timeout=60s"],
                           capture_output=True, text=True, check=False)
     return sum(error["count"] for error in json.loads(done.stdout)["errors"])
-
-
-def compact(member):
-    revision = member.api.Range(api.RangeRequest(key=b"a"), timeout=60).header.revision
-    member.api.Compact(api.CompactionRequest(revision=revision), timeout=60)
 
 
 class SlowBackup(threading.Thread):
@@ -88,11 +82,6 @@ def overwrite(run, check, name, quota):
     if backup:
         check.equal("the backup finishes", backup.finish(), None)
     made.stop()
-
-
-def sanitized(member):
-    """A sanitizer has an allocator of its own, and reserves terabytes of addresses."""
-    return figure(member, "status", "VmSize") > 1 << 30
 
 
 def snapshots(run, check, stored, count, put):

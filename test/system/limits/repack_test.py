@@ -9,13 +9,16 @@ import random
 import re
 import shutil
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
 import etcd_api as api
 import jute
 import resp
-from backup_test import tool
+from backups import tool
 
 MIB = 1 << 20
 QUOTA = 32 * MIB

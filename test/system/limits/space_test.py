@@ -1,14 +1,17 @@
 #!/usr/bin/python3
 """What fills the store (synod.v1.Space) in all four data models, and space limits."""
+import os
 import subprocess
 import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
 import jute
 import resp
-from browser_api_test import DENIED, INVALID, Api, raw
-from dashboard_test import ask
+from browser_api import DENIED, INVALID, Api, raw
+from dashboard_page import ask
 
 KIB = 1024
 

@@ -11,12 +11,15 @@ import re
 import resource
 import selectors
 import ssl
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import http2
-from hungry_test import window
-from prompt_readers_test import QUOTA, connect, metric
+from member_process import peak_resident
+from slow_readers import QUOTA, connect, metric, window
 
 MIB = 1 << 20
 LIMIT = 4 * QUOTA
@@ -33,10 +36,6 @@ def fill(member):
     for batch in range(QUOTA * 4 // 5 // (KEYS * VALUE)):
         member.api.Txn(api.TxnRequest(success=[api.RequestOp(request_put=api.PutRequest(key=b"%d/%d" % (batch, i), value=os.urandom(VALUE)))
                                                for i in range(KEYS)]), timeout=120)
-
-
-def peak_resident(member):
-    return int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{member.process.pid}/status").read_text())[1]) * 1024
 
 
 def send_queues(member):

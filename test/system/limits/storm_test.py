@@ -4,15 +4,19 @@
 The member is frozen while the crowd acts, so it finds all events in one poll. Its metrics show how far it had got when it answered.
 """
 import contextlib
+import os
 import re
 import signal
 import socket
 import ssl
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_wire
-from tls_test import openssl
+from tls_setup import openssl
 
 CROWD = 500
 HANDSHAKE_TIMEOUT_S = 5

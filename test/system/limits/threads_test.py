@@ -9,6 +9,8 @@ import pathlib
 import subprocess
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
 
@@ -23,7 +25,7 @@ def v1_quota(group, quota):
 def test(run):
     check = cluster.Checks()
     library = os.path.join(run.folder, "many_cpus.so")
-    subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, f"{cluster.ROOT}/test/system/many_cpus.c"], check=True)
+    subprocess.run(["cc", "-D_GNU_SOURCE", "-shared", "-fPIC", "-o", library, f"{os.path.dirname(__file__)}/many_cpus.c"], check=True)
     run.pinned, run.settings = [], []
 
     def expect(story, affinity, wanted, files=None, groups="0::/a/b\n", flags=(), variables=(), descriptors=1024, in_file=None):

@@ -1,8 +1,12 @@
 #!/usr/bin/python3
 """Unfinished requests of every protocol expire, return their memory, and are logged. Slow and idle clients stay."""
+import os
 import re
 import socket
 import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import http2

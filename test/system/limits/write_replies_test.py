@@ -6,7 +6,11 @@ Each kind adds up to several times the output budget. All clients read, so none 
 import base64
 import concurrent.futures
 import json
+import os
 import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster

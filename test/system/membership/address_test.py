@@ -12,10 +12,13 @@ import struct
 import subprocess
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
-import tls_test
-from restore_test import get, put, says
+import tls_setup
+from etcd_keys import get, put
+from member_process import says
 
 from proxy import Proxy
 
@@ -197,9 +200,9 @@ def name_means(*addresses):
 
 def one_name_for_all(run, check):
     """The members share a port and a certificate, which is valid for their name and for none of their addresses."""
-    ca = tls_test.Authority(run.folder, "ca")
-    tls_test.openssl("req", "-x509", *ca.fresh_key("members"), "-subj", "/CN=members", "-CA", ca.path, "-CAkey", ca.key,
-                     "-addext", "subjectAltName=DNS:members.test", "-out", ca.file("members"))
+    ca = tls_setup.Authority(run.folder, "ca")
+    tls_setup.openssl("req", "-x509", *ca.fresh_key("members"), "-subj", "/CN=members", "-CA", ca.path, "-CAkey", ca.key,
+                      "-addext", "subjectAltName=DNS:members.test", "-out", ca.file("members"))
     made = run.cluster(name="headless", extra=["--cert-file", ca.file("members"), "--key-file", ca.file("members", "key")])
     port, = run.take_ports(1)
     addresses, url = ["127.0.0.2", "127.0.0.3", "127.0.0.4"], f"https://members.test:{port}"

@@ -3,14 +3,17 @@
 import json
 import os
 import shutil
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import grpc
 from cluster import http_get, wait_until
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
-from tls_test import command
+from tls_setup import command
 
 AWAITS_BOOTSTRAP, REQUESTED, AWAITS_ADD, MEMBER, REMOVED = range(1, 6)
 PASSWORD, HASH = "secret", "$2b$04$aaaaaaaaaaaaaaaaaaaaau/nCn7vVCwqYJerX0DCwClIsiqBXJIjC"

@@ -4,46 +4,14 @@ import json
 import os
 import shutil
 import signal
-import struct
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
-import grpc
-from catchup_test import Fronts, exchange
-from tls_test import command
-
-
-def data_probes(fronts):
-    """Each returns "refused" unless the member answers from its state."""
-    member = fronts.member
-
-    def call(ask):
-        def probe():
-            try:
-                ask()
-            except grpc.RpcError as error:
-                return "refused" if error.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DATA_LOSS) else error
-            return "right"
-        return probe
-
-    def zookeeper_read_only():
-        connect = struct.pack(">iqiqi16s?", 0, 0, 10000, 0, 16, bytes(16), True)
-        return "right" if exchange(fronts.zk_port, struct.pack(">i", len(connect)) + connect) else "refused"
-
-    def redis():
-        reply = exchange(fronts.redis_port, b"XLEN probe\r\n")
-        return "right" if reply == b":1\r\n" else "refused" if reply.startswith(b"-") else reply
-
-    return {
-        "a serializable read": call(lambda: member.api.Range(api.RangeRequest(key=b"k", serializable=True), timeout=60)),
-        "a watch": call(lambda: next(member.api.Watch(iter([api.WatchRequest(create_request={"key": b"k"})]), timeout=60))),
-        "the list of leases": call(lambda: member.api.LeaseLeases(api.LeaseLeasesRequest(), timeout=60)),
-        "Redis": redis, "ZooKeeper's srvr": fronts.zookeeper, "a ZooKeeper session": zookeeper_read_only,
-        "Consul": fronts.consul, "DNS": fronts.dns,
-        "Status": call(lambda: member.api.Status(api.StatusRequest(), timeout=60)),
-        "HashKV": call(lambda: member.api.HashKV(api.HashKVRequest(), timeout=60)),
-        "a backup": call(lambda: list(member.api.Snapshot(api.SnapshotRequest(), timeout=60))),
-    }
+from all_protocols import Fronts, data_probes, exchange
+from tls_setup import command
 
 
 def answers(probes):

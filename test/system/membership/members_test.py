@@ -6,26 +6,30 @@ changes, while clients write. No request may fail, and the longest time between 
 
 Then a cluster of three becomes five, then three other machines, then goes on with the other engine and
 with the first one again, while clients record a history through all machines, and while members are
-killed and stopped and the network between them is cut (fault_test.py). The history is judged as there:
+killed and stopped and the network between them is cut (random_faults.py). The history is judged as in fault_test.py:
 no acknowledged write missing, no stale read. Whoever was removed has ended by itself.
 """
 import itertools
+import os
 import signal
 import statistics
 import sys
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-import fault_test
+import random_faults
 import verdict
 from clients import Client, Leaseholder, Watcher
-from engine_test import ENGINES, member_engine
+from cluster import ENGINES
+from engine_rounds import member_engine
 from writers import Pulse, Writer
 
-FAULTS = [fault_test.partition, fault_test.mute, fault_test.one_way, fault_test.bridge, fault_test.slow,
-          fault_test.half_open, fault_test.resets, fault_test.stop, fault_test.kill, fault_test.kill,
-          fault_test.kill_all]
+FAULTS = [random_faults.partition, random_faults.mute, random_faults.one_way, random_faults.bridge, random_faults.slow,
+          random_faults.half_open, random_faults.resets, random_faults.stop, random_faults.kill, random_faults.kill,
+          random_faults.kill_all]
 
 
 def must_have_ended(member):
@@ -159,7 +163,7 @@ def insist(run, made):
 
 
 def hurt(run, number, tally):
-    world = fault_test.World(run, number, 3, spare=5)
+    world = random_faults.World(run, number, 3, spare=5)
     made, seed = world.made, f"{run.arguments.seed}-{number}"
     gone = list(made.members) + made.machines[3:5]
     endpoints = [(m.name, m.far_endpoint) for m in made.machines]

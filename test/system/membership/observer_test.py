@@ -4,15 +4,17 @@ once, none older than --max-staleness, and refuses them when it is cut off; writ
 round trip, over links that are there, also while the leader is replaced; and only so many learn as
 --max-learners says.
 """
+import os
 import statistics
 import sys
 import threading
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 
 ROUND_TRIP = 0.1
 BOUND = 1.0

@@ -4,14 +4,17 @@ input; the commands that it prints make the cluster that it describes, whose dis
 measures. By night: real members over emulated distances wait what it predicts, in every mode.
 """
 import json
+import os
 import shlex
 import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-from client_test import ports_in_a_row
+from shell_commands import ports_in_a_row
 from stalls import Stalls
 
 CLIENTS = "clients vir 40% ams 40% tok 20%"

@@ -4,31 +4,18 @@
 It says what may be lost, and does nothing unless it is told to. Then everything that it had is there;
 new members join; and an old one that turns up again stays outside.
 """
+import os
 import pathlib
 import subprocess
 import sys
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 
 import cluster
 import etcd_api as api
-
-
-def put(member, keys):
-    with api.Api(member.endpoint) as one:
-        for key in keys:
-            one.Put(api.PutRequest(key=key, value=b"of " + key), timeout=20)
-
-
-def keys_of(member):
-    everything = api.RangeRequest(key=b"\0", range_end=b"\0", keys_only=True)
-    with api.Api(member.endpoint) as one:
-        return {kv.key for kv in one.Range(everything, timeout=30).kvs}
-
-
-def names(prefix, count=20):
-    return {b"%s%03d" % (prefix, number) for number in range(count)}
+from key_sets import keys_of, names, put, wait_logged
 
 
 def recover(run, member, *flags):
@@ -46,14 +33,6 @@ def status(run, members):
 def serves(member):
     member.start()
     cluster.wait_until(f"{member.name} serves", member.healthy)
-
-
-def wait_logged(member, keys):
-    """Any quorum commits a write, so even the leader may acknowledge it before its own log has it."""
-    def logged():
-        log = b"".join(path.read_bytes() for path in pathlib.Path(member.data, "log").glob("*.log"))
-        return all(key in log for key in keys)
-    cluster.wait_until(f"the log of {member.name} has all writes", logged)
 
 
 def lose_two(made):

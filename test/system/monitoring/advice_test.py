@@ -12,21 +12,11 @@ import shutil
 import subprocess
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-from recover_test import keys_of, names, put, wait_logged
-
-
-def synod(run, members, *words):
-    endpoints = ["--endpoints", ",".join(member.endpoint for member in members)] if members else []
-    done = subprocess.run([run.binary, *words, *endpoints], stdin=subprocess.DEVNULL, capture_output=True, text=True,
-                          timeout=60, check=False, env=run.environment())
-    return done.returncode, done.stdout + done.stderr
-
-
-def warnings(run, members):
-    """The exit code of `synod status`, and its warnings by kind."""
-    code, text = synod(run, members, "status", "--json")
-    return code, {found["kind"]: found for found in json.loads(text).get("verdict", {}).get("findings", [])}
+from key_sets import keys_of, names, put, wait_logged
+from status_warnings import synod, warnings
 
 
 def await_healthy(run, members):

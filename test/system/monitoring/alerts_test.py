@@ -2,10 +2,13 @@
 """With two clusters in one Prometheus job, every alert fires for the sick cluster and only for it. The alerts and the
 Grafana dashboard have the thresholds of `synod status`."""
 import json
+import os
 import pathlib
 import re
 import subprocess
 import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import yaml

@@ -3,8 +3,8 @@
 
 It also checks that an idle cluster reports no writes.
 """
-import base64
 import json
+import os
 import random
 import subprocess
 import sys
@@ -12,70 +12,13 @@ import time
 import types
 from concurrent.futures import ThreadPoolExecutor
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-import consul_cluster
 import jute
-from consul_dashboard_test import put
-from dashboard_test import ask
-
-NOT_FOUND, EXISTS, DENIED, PRECONDITION, ABORTED, INVALID = 5, 6, 7, 9, 10, 3
-
-
-def b64(data):
-    return base64.b64encode(data.encode() if isinstance(data, str) else data).decode()
-
-
-def raw(text):
-    return base64.b64decode(text or "")
-
-
-class Api:
-    """Calls return the response, or the gRPC code of an error."""
-
-    def __init__(self, member, token=None):
-        self.member, self.token = member, token
-
-    def __call__(self, path, /, **body):
-        fields = {name: b64(value) if isinstance(value, bytes) else value for name, value in body.items()}
-        path = path if path.startswith("/") else f"/synod/v1/{path}"
-        status, _, text = ask(self.member.client_port, path, json.dumps(fields), **({"Authorization": self.token} if self.token else {}))
-        return json.loads(text) if status == 200 else json.loads(text)["code"]
-
-    def must(self, path, /, **body):
-        answer = self(path, **body)
-        if isinstance(answer, int):
-            raise cluster.Failure(f"{path} {body}: code {answer}")
-        return answer
-
-    def log_in(self, name):
-        return Api(self.member, self.must("/v3/auth/authenticate", name=name, password="secret")["token"])
-
-    def pages(self, method, prefix, limit, field="children"):
-        rows, cursor = [], ""
-        while True:
-            page = self(f"browser/{method}", prefix=prefix, limit=limit, **{"from": cursor})
-            if isinstance(page, int):
-                return page
-            rows += page.get(field, [])
-            if not (cursor := page.get("next")):
-                return rows
-
-    def add_user(self, name, *permissions):
-        """A permission is (key, range_end, kind)."""
-        self.must("/v3/auth/user/add", name=name, password="secret")
-        self.must("/v3/auth/role/add", name=name)
-        self.must("/v3/auth/user/grant", user=name, role=name)
-        for key, end, kind in permissions:
-            self.must("/v3/auth/role/grant", name=name, perm={"key": b64(key), "range_end": b64(end), "permType": kind})
-
-
-def start(run, size=3, extra=()):
-    """A cluster that serves all three APIs."""
-    made = consul_cluster.Synod(run, size, extra=["--bcrypt-cost", "4", *extra])
-    for member in made.members:
-        jute.start(member)
-    jute.wait_listed(made)
-    return made
+from browser_api import ABORTED, DENIED, EXISTS, INVALID, NOT_FOUND, PRECONDITION, Api, b64, raw, start
+from consul_admin import put
+from dashboard_page import ask
 
 
 def unused(run, check):

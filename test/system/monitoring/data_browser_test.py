@@ -4,13 +4,16 @@
 With --keep, screenshots at 1280 and 390 pixels stay.
 """
 import json
+import os
 import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import jute
-from browser_api_test import Api, b64, raw, start
-from consul_dashboard_test import put
-from dashboard_test import MARKUP, Visit
+from browser_api import Api, b64, raw, start
+from consul_admin import put
+from dashboard_page import MARKUP, Visit
 
 
 class Tour(Visit):

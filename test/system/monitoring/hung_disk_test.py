@@ -2,10 +2,14 @@
 """A member whose own disk hangs fails the chart's readiness probe, stays live, and is ready again when the disk recovers.
 That holds for a follower and a leader, with and without writes. Disks that are all slow leave every member ready."""
 import contextlib
+import os
 import pathlib
 import re
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster

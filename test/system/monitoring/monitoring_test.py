@@ -15,9 +15,11 @@ import subprocess
 import sys
 import urllib.parse
 
-import yaml
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
+import yaml
+
 from proxy import Proxy
 
 STOCK = "/usr/share/doc/etcd-server"

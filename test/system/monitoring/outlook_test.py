@@ -9,11 +9,14 @@ import sys
 import time
 import urllib.request
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import archives
 import cluster
 import grpc
-from advice_test import synod
-from certificates_test import Pki
+from certificate_chains import Pki
+from member_process import logged
+from status_warnings import synod
 
 
 def document(member):
@@ -36,11 +39,6 @@ def metric(member, name):
 
 def line_of(status):
     return next(line["text"] for line in status["summary"] if line["topic"] == "certificate")
-
-
-def logged(member, text):
-    with open(member.log_path, encoding="utf-8") as log:
-        return log.read().count(text)
 
 
 def quota(run, check):

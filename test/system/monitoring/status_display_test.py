@@ -10,10 +10,12 @@ import sys
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
 from browser import Browser
-from tls_test import Authority, openssl, start
+from tls_setup import Authority, openssl, start
 
 DAY = 86400
 QUOTA = 8 << 20

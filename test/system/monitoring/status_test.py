@@ -11,9 +11,11 @@ import subprocess
 import sys
 import termios
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-from client_test import ports_in_a_row, shell
-from incident_test import HEALTHY
+from dashboard_page import HEALTHY
+from shell_commands import ports_in_a_row, shell
 
 
 def appears(check, file, pattern):

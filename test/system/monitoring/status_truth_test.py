@@ -10,12 +10,14 @@ import subprocess
 import sys
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import archives
 import cluster
 import etcd_api as api
 import production
 import s3_mock
-from outlook_test import logged
+from member_process import logged
 
 DAY_S = 86400
 

@@ -5,14 +5,16 @@ import os
 import shlex
 import signal
 import subprocess
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
 import jute
 import resp
-from load_test import Http, encoded, repeating, row
-from top_command_test import put, synod, top
+from top_load import Http, encoded, put, repeating, row, synod, top
 
 HEAVY, LIGHT = "127.0.0.7", "127.0.0.8"
 

@@ -2,8 +2,6 @@
 """`synod top`: a flood among 200 clients, silent members, hostile names, the live view in a terminal, and root."""
 import base64
 import fcntl
-import http.client
-import json
 import os
 import re
 import select
@@ -15,28 +13,15 @@ import termios
 import time
 import unicodedata
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
+from top_load import put, synod, top
 
 from proxy import Proxy
 
 HOSTILE = b"it's \x1b[2J\xe2\x80\xae\xff$(id)/"
 WIDE = "設定設定/".encode()
-
-
-def synod(run, member, *arguments):
-    return subprocess.run([run.binary, *arguments, "--endpoints", member.endpoint], env=run.environment(),
-                          capture_output=True, text=True, timeout=60, check=False)
-
-
-def top(run, member, *arguments):
-    return json.loads(synod(run, member, "top", "--once", "--json", *arguments).stdout)
-
-
-def put(member, key, value=b"v", host="127.0.0.1", status=200):
-    connection = http.client.HTTPConnection("127.0.0.1", member.client_port, timeout=30, source_address=(host, 0))
-    connection.request("POST", "/v3/kv/put", json.dumps({"key": base64.b64encode(key).decode(), "value": base64.b64encode(value).decode()}))
-    assert connection.getresponse().status == status
-    connection.close()
 
 
 def width(line):

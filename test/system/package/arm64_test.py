@@ -19,9 +19,11 @@ import shutil
 import subprocess
 import sys
 
-import client_test
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-import compression_test as values
+import compressed_values as values
+import shell_commands
 
 BUILD = os.path.join(cluster.ROOT, "build/arm64")
 QEMU = ["qemu-aarch64", "-L", os.path.join(cluster.ROOT, "build/arm64-sysroot")]
@@ -73,7 +75,7 @@ def demo(run, check):
     static = f"{run.folder}/package/image/synod"
     for name, program in (("the program", ARM), ("the static program", [QEMU[0], static]),
                           ("pages of 16 KiB", [QEMU[0], "-p", "16384", static]), ("pages of 64 KiB", [QEMU[0], "-p", "65536", static])):
-        report = output(run, *program, "demo", "--once", "--json", "--port", client_test.ports_in_a_row(run, 18))
+        report = output(run, *program, "demo", "--once", "--json", "--port", shell_commands.ports_in_a_row(run, 18))
         check(f"the demo passes with {name}", report.startswith("{"), report)
 
 

@@ -10,6 +10,8 @@ import socket
 import subprocess
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 
 # What is typed before the tab key; one thing that has to be offered, and one that must not be.

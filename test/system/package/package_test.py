@@ -5,7 +5,6 @@ its Containerfile, the compose file and the manifests for Kubernetes say.
 No engine for containers is needed. A container here is the image's root, read-only, with its volume, its
 user, and namespaces for processes and the network; its name is known to a DNS server. This needs root.
 """
-import glob
 import itertools
 import json
 import os
@@ -17,20 +16,14 @@ import subprocess
 import sys
 import threading
 
-import yaml
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
+import yaml
+from debian_package import make_machine, make_package, shell
 
 CONTAINER = os.path.join(cluster.ROOT, "packaging/container")
 GATEWAY = "10.9.0.1"
-
-
-def shell(script, **options):
-    done = subprocess.run(["bash", "-ec", script], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          check=False, **options)
-    if done.returncode != 0:
-        raise cluster.Failure(f"{script}\n{done.stdout[-4000:]}")
-    return done.stdout
 
 
 def documents(name):
@@ -205,28 +198,6 @@ echo ETCD_LOG_LEVEL=loud >>/etc/default/synod
 systemctl start synod || sleep 3
 echo "malformed: $(systemctl show -P ActiveState synod) $(systemctl show -P ExecMainStatus synod)"
 """
-
-
-def make_package(run):
-    """Packages the build under test. Returns the path of the Debian package; the image's context is beside it."""
-    made = os.path.join(run.folder, "package")
-    with cluster.exclusively("release-build"):  # script/test holds this lock while it builds
-        shell(f"script/package --build '{os.path.dirname(run.binary)}' --output '{made}'", cwd=cluster.ROOT)
-    package, = glob.glob(f"{made}/*.deb")
-    return package
-
-
-def make_machine(folder, package):
-    """A machine of this one's /usr and the package, on which nothing runs but what the member needs. Returns the
-    command that boots it."""
-    shell(f"""dpkg-deb -x '{package}' machine; mv machine/usr usr; cd machine
-        units=etc/systemd/system; mkdir -p usr $units var/tmp; ln -s usr/{{bin,sbin,lib,lib64}} .
-        cp -L /etc/os-release etc; systemd-id128 new >etc/machine-id; echo '[Unit]' >$units/sysinit.target
-        for unit in /lib/systemd/system/{{sysinit,sockets}}.target.wants/*; do
-            [[ $unit == *journald* ]] || ln -sf /dev/null $units/${{unit##*/}}
-        done""", cwd=folder, umask=0o022)
-    return ["systemd-nspawn", "-q", "-D", f"{folder}/machine", f"--overlay-ro=/usr:{folder}/usr:/usr", "--register=no",
-            "--keep-unit", "--link-journal=no", "--boot"]
 
 
 def try_systemd(run, check, package):

@@ -11,7 +11,10 @@ import select
 import signal
 import socket
 import subprocess
+import sys
 import termios
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import browser
 import cluster

@@ -9,13 +9,13 @@ import collections
 import contextlib
 import json
 import os
-import queue
 import signal
 import statistics
 import subprocess
 import sys
-import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
@@ -23,36 +23,13 @@ import grpc
 import proxy_members
 import verdict
 from clients import Client, Watcher
+from keep_alive import Renewer
 
 from proxy import Proxy
 
 FAULTS = ("killed", "frozen", "cut off from its peers", "cut off from everything")
 TARGET_SECONDS = {"follower": 1, "leader": 2}
 LENIENT_SECONDS = 20  # for a busy machine; without the proxy, a call to a frozen member never returns
-
-
-class Renewer(threading.Thread):
-    """Renews a lease as etcd's client does: on one stream, which it reopens only after an error."""
-
-    def __init__(self, front, ttl):
-        super().__init__(daemon=True)
-        self.api, self.running, self.expired, self.renewals = api.Api(front.endpoint), True, False, 0
-        self.lease = self.api.LeaseGrant(api.LeaseGrantRequest(TTL=ttl), timeout=30).ID
-
-    def run(self):
-        request = api.LeaseKeepAliveRequest(ID=self.lease)
-        while self.running:
-            requests = queue.Queue()
-            requests.put(request)
-            try:
-                for reply in self.api.LeaseKeepAlive(iter(requests.get, None)):
-                    self.expired |= reply.TTL <= 0
-                    self.renewals += 1
-                    time.sleep(0.5)
-                    requests.put(request if self.running else None)
-            except grpc.RpcError:
-                time.sleep(0.05)
-            requests.put(None)
 
 
 def inject(made, victim, fault):

@@ -10,9 +10,11 @@ import statistics
 import sys
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import yaml
-from kubernetes_test import CORE, EXAMPLE, KUBERNETES, MAPS, Kubernetes, Ledger, Storage, example_flags, execute, programs, with_members
+from kube_apiserver import CORE, EXAMPLE, KUBERNETES, MAPS, Kubernetes, Ledger, Storage, example_flags, execute, programs, with_members
 
 from proxy import Proxy
 

@@ -7,17 +7,20 @@ A client that stops reading costs less than 8 MiB and delays no other client. A 
 import concurrent.futures
 import itertools
 import json
+import os
 import signal
 import sys
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
-import gateway_transports_test as transports
+import gateway_client
+import gateway_transports as transports
 import grpc
 import proxy_members
-from hungry_test import Hungry
-from prompt_readers_test import grpc_frames, read_all
+from slow_readers import Hungry, grpc_frames, read_all
 
 from proxy import Proxy
 
@@ -136,7 +139,7 @@ def stalled_clients(run, check, made):
         return Hungry(front, b"/etcdserverpb.Watch/Watch", [api.WatchRequest(create_request=create)], window, end=False)
 
     def by_http(front):
-        connection, body = transports.connect(front.client_port), json.dumps(as_json).encode()
+        connection, body = gateway_client.connect(front.client_port), json.dumps(as_json).encode()
         connection.sendall(b"POST /v3/watch HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
         return connection
 

@@ -11,12 +11,14 @@ import pathlib
 import ssl
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
-import gateway_transports_test as transports
+import gateway_transports as transports
 import grpc
 import proxy_members
-import tls_test
+import tls_setup
 
 from proxy import Proxy
 
@@ -50,7 +52,7 @@ class Site:
     """Three members with mutual TLS and the users root, app and bob, each with a certificate."""
 
     def __init__(self, run):
-        self.run, self.ca = run, tls_test.Authority(run.folder, "ca")
+        self.run, self.ca = run, tls_setup.Authority(run.folder, "ca")
         self.certificates = {name: self.ca.issue(name) for name in ("server", "app", "bob")}
         self.certificates["nameless"] = self.ca.issue("nameless", "/O=example")
         self.serving = ["--cert-file", self.ca.file("server"), "--key-file", self.ca.file("server", "key")]
@@ -115,10 +117,10 @@ def named_certificate(site, check):
     flags = ["--endpoints", front.client_url, "--cacert", site.ca.path]
     for program in ("etcdctl", site.run.binary):
         for identity in (site.certificates["app"], [*site.certificates["bob"], "--user", f"app:{PASSWORD}"]):
-            code, text = tls_test.command(site.run, program, "get", "app/secret", *flags, *identity)
+            code, text = tls_setup.command(site.run, program, "get", "app/secret", *flags, *identity)
             check(f"{os.path.basename(program)} reads by {'password' if '--user' in identity else 'certificate'}",
                   code == 0 and "1" in text, text)
-    foreign = tls_test.Authority(site.run.folder, "foreign")
+    foreign = tls_setup.Authority(site.run.folder, "foreign")
     foreign.issue("forged", "app")
     site.ca.issue("expired", "app", days=-1)
     check.equal("missing, foreign and expired client certificates are refused",

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """etcd's API through `synod proxy`, by gRPC, JSON and real clients; its flags, health pages and metrics.
 
-The scenes of grpc_semantics.py and the requests of gateway_test.py run against two equal clusters, one directly and one
+The scenes of etcd_scenes.py and the requests of gateway_requests.py run against two equal clusters, one directly and one
 through a proxy. The answers must be the same.
 """
 import contextlib
@@ -14,13 +14,15 @@ import socket
 import subprocess
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
+import etcd_scenes as semantics
 import gateway_client
-import gateway_test
-import gateway_transports_test as transports
+import gateway_requests
+import gateway_transports as transports
 import grpc
-import grpc_semantics as semantics
 import proxy_members
 import shards
 
@@ -59,17 +61,17 @@ def same_answers(run, check, made, front):
         check(f"{scene.__name__}: {len(sides[0].lines)} answers", not found and not any("broke off" in line for line in sides[0].lines),
               "\n          ".join(line[:300] for line in (found or sides[0].lines[-1:])[:20]))
     if not proxy_members.are_etcd(run):  # etcd's versions differ in their JSON errors
-        direct, proxied = gateway_test.Client(twin.members[0]), gateway_test.Client(front)
+        direct, proxied = gateway_requests.Client(twin.members[0]), gateway_requests.Client(front)
         pairs = [(path, direct.ask(path, body), proxied.ask(path, body))
-                 for path, body in gateway_test.REQUESTS if path not in ("cluster/member/add", "kv/lease/leases")]
+                 for path, body in gateway_requests.REQUESTS if path not in ("cluster/member/add", "kv/lease/leases")]
         check.equal(f"{len(pairs)} JSON requests get the same answers",
-                    [pair for pair in pairs if gateway_test.plain(pair[1]) != gateway_test.plain(pair[2])][:2], [])
+                    [pair for pair in pairs if gateway_requests.plain(pair[1]) != gateway_requests.plain(pair[2])][:2], [])
     twin.stop()
 
 
 def over_json(check, front):
-    gateway_test.follow(check, front, gateway_test.Client(front))
-    gateway_test.large(check, front, gateway_test.Client(front))
+    gateway_requests.follow(check, front, gateway_requests.Client(front))
+    gateway_requests.large(check, front, gateway_requests.Client(front))
     transports.post(front, "kv/put", transports.KEY)
     transports.over_http2(check, front, transports.Http2(gateway_client.connect(front.client_port, "h2")))
     transports.over_websocket(check, front)

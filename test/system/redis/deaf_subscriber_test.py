@@ -4,12 +4,15 @@ catches up from a snapshot. A watch that requires a leader leaves the full membe
 import os
 import signal
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_cluster
 import etcd_api as api
 import grpc
-from disk_test import fill
+from disks import fill
 from resp import Client
 
 

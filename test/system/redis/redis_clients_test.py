@@ -1,10 +1,14 @@
 #!/usr/bin/python3
 """Redis 8 behaviour that Debian's Redis 7.0 cannot confirm: consumer group figures, the CLIENT subcommands, sharded
 pub/sub and the errors for scripts."""
+import os
+import sys
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-import users_test
+import user_commands
 from resp import Client, Error, Null, code, named
 
 
@@ -144,10 +148,10 @@ def check_scripts(check, c):
 
 
 def check_permissions(check, run, made):
-    users_test.make_users(users_test.Shell(run, made))
+    user_commands.make_users(user_commands.Shell(run, made))
     root, reader, app, sibling, anonymous = (Client(made.members[0].client_port) for _ in range(5))
     for client, user in ((root, "root"), (reader, "root"), (app, "app"), (sibling, "app")):
-        client(f"AUTH {user} {users_test.SECRETS[user]}")
+        client(f"AUTH {user} {user_commands.SECRETS[user]}")
     number = block(root, reader, "XREAD BLOCK 0 STREAMS k $")
     check.equal("CLIENT needs a login", code(anonymous("CLIENT LIST")), "NOAUTH")
     check.equal("a user sees only its own connections", [one["user"] for one in connections(app)], ["app", "app"])

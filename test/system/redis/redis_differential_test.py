@@ -21,6 +21,10 @@ Not sent:
  - `~` where whole blocks would go: which entries share a block is each server's own matter.
 """
 import collections
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import resp

@@ -9,8 +9,11 @@ import itertools
 import os
 import socket
 import subprocess
+import sys
 import threading
 from collections.abc import Callable
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import foreign

@@ -5,22 +5,25 @@ leader under a library that speaks SENTINEL, users and TLS. The first member has
 except under the production profile.
 """
 import json
+import os
 import re
 import signal
 import socket
 import ssl
 import subprocess
+import sys
 import threading
 import time
 
-import redis.sentinel
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import production
+import redis.sentinel
 import resp
-import tls_test
-import users_test
+import tls_setup
+import user_commands
 from resp import Client, Error, Null, code, named
 
 PIECE = "x" * 100000
@@ -285,9 +288,9 @@ def check_bench(check, run, made):
     port = resp.start_redis(run, "--appendonly", "yes", "--appendfsync", "always")
     for load in ("queue", "topic"):
         def figures():
-            said = users_test.must(users_test.Shell(run, made)(
-                "bench", load, "--duration=200ms", "--publishers=2", "--consumers=2", "--backlog=100", "--json",
-                "--timeout=60s", f"--redis=redis://127.0.0.1:{port}", *made.client_flags()))
+            said = user_commands.must(user_commands.Shell(run, made)(
+                   "bench", load, "--duration=200ms", "--publishers=2", "--consumers=2", "--backlog=100", "--json",
+                   "--timeout=60s", f"--redis=redis://127.0.0.1:{port}", *made.client_flags()))
             return [name for name, one in json.loads(said).items() if one["consumed_per_second"] > 0]
         cluster.wait_until(f"bench {load} measures both", lambda: figures() == ["synod", "redis"])
     check.equal("synod bench leaves nothing behind", Client(port)("KEYS *"), [])
@@ -295,15 +298,15 @@ def check_bench(check, run, made):
 
 def check_wait(check, run):
     made = run.cluster(3, ["--engine=multipaxos"], "flexible").start()
-    users_test.must(users_test.Shell(run, made)("member", "quorum", "q1=3", "q2=1", *made.client_flags(production.ROOT)))
+    user_commands.must(user_commands.Shell(run, made)("member", "quorum", "q1=3", "q2=1", *made.client_flags(production.ROOT)))
     check.equal("WAIT counts only the replicas that a write quorum must have",
                 Client(made.members[0].client_port).pipeline("XADD s 1 f v", "WAIT 1 0"), ["1-0", 0])
 
 
 def check_users(check, run, made, authority):
-    shell, member, secret = users_test.Shell(run, made), made.members[0], users_test.SECRETS
+    shell, member, secret = user_commands.Shell(run, made), made.members[0], user_commands.SECRETS
     early = Client(member.client_port).send("XREAD BLOCK 0 STREAMS secret $")
-    users_test.make_users(shell)
+    user_commands.make_users(shell)
     root, app, listener = (Client(member.client_port) for _ in range(3))
     root.pipeline(f"AUTH root {secret['root']}", "XADD secret 1 f v", "XGROUP CREATE secret g 0")
     check.equal("who waited since before there were users gets nothing", code(early.read()), "NOAUTH")
@@ -334,12 +337,12 @@ def check_users(check, run, made, authority):
     for port in (member.client_port, made.members[1].redis_port):
         check.equal("which says who the client is",
                     list(map(code, Client(port, tls=context).pipeline("XLEN app/s", "XLEN secret"))), [2, "NOPERM"])
-    users_test.must(shell("user", "passwd", "app", user="root", stdin=secret["new"] + "\n"))
+    user_commands.must(shell("user", "passwd", "app", user="root", stdin=secret["new"] + "\n"))
     check.equal("a new password ends the login", code(app("XLEN app/s")), "NOAUTH")
     check.equal("and closes who only listens", listener.rest(), [])
     log = member.log_tail(1000)
     check("the audit log has logins, and no password", '"command":"auth","name":"app"' in log and secret["app"] not in log)
-    users_test.must(shell("auth", "disable", user="root"))
+    user_commands.must(shell("auth", "disable", user="root"))
 
 
 def check_no_quorum(check, made):
@@ -407,7 +410,7 @@ def start_cluster(run, authority, **options):
 
 def test(run):
     check = cluster.Checks()
-    authority = tls_test.Authority(run.folder, "authority")
+    authority = tls_setup.Authority(run.folder, "authority")
     made = start_cluster(run, authority)
     for member in made.members[:2]:
         check_ports(check, member)

@@ -9,14 +9,17 @@ import re
 import signal
 import ssl
 import subprocess
+import sys
 import threading
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import production
 import resp
-import tls_test
-import users_test
+import tls_setup
+import user_commands
 from resp import Client, code, named
 
 NOTICES = {"+switch-master", "+sdown", "-sdown", "+odown", "-odown", "+slave", "+sentinel", "+new-epoch"}
@@ -137,9 +140,9 @@ def check_users(check, run, made):
         made.as_root("role", "revoke", production.APP.name, "", "--prefix")
         made.settle()
     else:
-        users_test.make_users(users_test.Shell(run, made))
+        user_commands.make_users(user_commands.Shell(run, made))
     new = others(made, old)[0]
-    login = f"AUTH app {production.APP.password if made.profile else users_test.SECRETS['app']}"
+    login = f"AUTH app {production.APP.password if made.profile else user_commands.SECRETS['app']}"
     check.equal("a sentinel wants a login", code(Client(new.client_port, user=None)("SENTINEL masters")), "NOAUTH")
     listener = Listener(new.client_port, login, LETTUCE)
     check.equal("notices need no permission", code(listener.answers[1]), ["subscribe", "failover-end", 1])
@@ -153,7 +156,7 @@ def check_users(check, run, made):
 
 def check_ports(check, run):
     """The client port is plain, and clients with TLS have their own."""
-    authority = tls_test.Authority(run.folder, "authority")
+    authority = tls_setup.Authority(run.folder, "authority")
     _, certificate, _, key = authority.issue("server")
     context = ssl.create_default_context(cafile=authority.path)
     made = run.cluster(3, ["--cert-file", certificate, "--key-file", key], "ports", plain=True)
@@ -200,7 +203,7 @@ def check_ports(check, run):
 
 def check_local_port(check, run):
     """The client port has TLS and another host's address, and the plain port is on loopback."""
-    _, certificate, _, key = tls_test.Authority(run.folder, "local-authority").issue("server")
+    _, certificate, _, key = tls_setup.Authority(run.folder, "local-authority").issue("server")
     client, peer, port = run.take_ports(3)
     for host in "192.0.2.1", "127.0.0.1":
         with open(path := os.path.join(run.folder, f"{host}.log"), "w+", encoding="utf-8") as log:

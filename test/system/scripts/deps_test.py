@@ -5,6 +5,8 @@ import shutil
 import subprocess
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 
 # os-release; the end of the command that installs two missing libraries; whether it needs further repositories

@@ -1,9 +1,12 @@
 #!/usr/bin/python3
-"""The ruff, mypy and shellcheck steps of script/lint fail on a bad new file, in a copy without git history."""
+"""script/lint fails on a bad new script and on a misplaced or imported system test, in a copy without git history."""
 
 import os
 import shutil
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 
@@ -19,6 +22,13 @@ FILES = {
     "bench/old.py": UNUSED + UNTYPED,
     "bench/old.sh": UNQUOTED,
     "bench/good.py": "import old\n\nprint(old.twice(1))\n",
+    "test/system/runs.txt": "[redis etcd]\nci good_test\nci compare\nci importer_test --flag\nci misplaced_test\n",
+    "test/system/redis/good_test.py": "import shared\n\nprint(shared)\n",
+    "test/system/redis/compare.py": "",
+    "test/system/redis/importer_test.py": "def late():\n    import good_test\n    return good_test\n",
+    "test/system/redis/unlisted_test.py": "",
+    "test/system/etcd/misplaced_test.py": "",
+    "test/system/lib/shared.py": "from compare import one\n\nprint(one)\n",
 }
 WANTED = {
     "ruff": {"bench/new.py", "bench/tool", "test/new.py"},
@@ -51,6 +61,10 @@ def test(run):
         named = {line.split(":")[0] for line in done.stdout.splitlines()[:-1]}
         check.equal(f"{step} names the bad new files and the stale exemption", (done.returncode, named),
                     (1, wanted | {"script/lint_exempt.txt"}))
+    done = subprocess.run([f"{root}/script/lint", "text"], capture_output=True, text=True, check=False)
+    check.equal("a system test is in its area's folder and in runs.txt, and nothing imports it",
+                sorted(line.split(": ")[0].removeprefix("test/system/") for line in done.stdout.splitlines()[:-1]),
+                ["etcd/misplaced_test.py:1", "lib/shared.py:1", "redis/importer_test.py:2", "redis/unlisted_test.py:1"])
     check.equal("the steps leave no files", tree(root), before)
     check.finish()
 

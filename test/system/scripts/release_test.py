@@ -11,8 +11,10 @@ import shutil
 import subprocess
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-from skip_test import write
+from project_copy import write
 
 STUB = """#!/bin/sh
 [ "$1" != --list ] || { [ "${0##*/}" = lint ] || seq -f BUG_%g "$(cat "${0%/*}/../test/planted/count")"; exit; }
@@ -51,10 +53,11 @@ slow    python_install_test --source=wheel
 [old]
 nightly sandbox_test --suite
 """ + "".join(f"nightly old_test --part={number}\n" for number in range(50))
-READINESS = """All engines pass [kills](../test/system/kill_test.py).
+READINESS = """All engines pass [kills](../test/system/faults/kill_test.py).
 
-| One | Recommended | [Users](../test/system/apps_test.py "--user=one; --user=two"); [a smoke test](../test/system/smoke_test.py) | |
-| Two | Experimental | [A trial](../test/system/trial_test.py) | |
+| One | Recommended | [Users](../test/system/faults/apps_test.py "--user=one; --user=two") | |
+| Also one | Recommended | [A smoke test](../test/system/faults/smoke_test.py) | |
+| Two | Experimental | [A trial](../test/system/faults/trial_test.py) | |
 """
 AREAS = "*.md test/system/* test/unit/* test/planted/*:\nsrc/cli/*: cli\nsrc/replica/*: faults sim explore tsan upgrade\n"
 ONCE = {"cross", "clang", "planted", "oracles", "arm64"}
@@ -69,8 +72,9 @@ class Project:
         files = dict.fromkeys(stubs.split(), STUB) | {
             "script/deps": "#!/bin/sh\n", "test/suites/build": '#!/bin/sh\n[ "$1" != dev ] || cmake --preset dev\n',
             ".gitignore": "/build\n__pycache__\n", "CMakeLists.txt": PROJECT, "test/system/runs.txt": RUNS, "doc/readiness.md": READINESS,
-            "test/areas.txt": AREAS, "test/system/apps_test.py": 'import helper\nPAGE = "doc/apps.md"\n', "test/planted/count": "100",
-            "src/consensus/raft/raft.c": "", "test/fuzz/one_fuzz.c": "", "build/asan/test/one_test": "#!/bin/sh\n"}
+            "test/areas.txt": AREAS, "test/system/faults/apps_test.py": 'import helper\nPAGE = "doc/apps.md"\n',
+            "test/planted/count": "100", "src/consensus/raft/raft.c": "", "test/fuzz/one_fuzz.c": "",
+            "build/asan/test/one_test": "#!/bin/sh\n"}
         for name in ("script/release", "script/release_steps.py", "script/test", ".ci/run", "CMakePresets.json"):
             files[name] = pathlib.Path(cluster.ROOT, name).read_text()
         self.commit(files)
@@ -145,7 +149,7 @@ def after_changes(check, project, every, samples):
     check.equal("another page does not", after({"README.md": ""}), (0, set()))
     check.equal("a changed unit test repeats", after({"test/unit/store/one_test.c": ""}), (0, {"unit"}))
     check.equal("a changed module repeats the tests that import it; skipped evidence is not green",
-                after({"test/system/helper.py": ""}, SKIPS_PART="--user=two"), (1, {"evidence"}))
+                after({"test/system/lib/helper.py": ""}, SKIPS_PART="--user=two"), (1, {"evidence"}))
     check.equal("only that run is repeated", (project.run(), project.system_tests()), ((0, {"evidence"}), ["apps_test --user=two"]))
     project.run("ci", "--all", SKIPS_PART="smoke_test")
     check("a skip in CI counts too", "readiness.md was skipped" in project.text, project.text)
@@ -188,6 +192,10 @@ def real_areas(check, binary):
     listed = steps.listed(os.path.dirname(binary))
     steps.tests = lambda: listed
     check("every citation names a run", len(steps.cited()) > 50)
+    check("a test depends on the modules beside it and in lib/",
+          {"test/system/faults/soak_test.py", "test/system/faults/soak_site.py", "test/system/lib/tls_setup.py"}
+          <= listed["system.soak_test"].files)
+    check("and on its package", "test/system/upgrade/interface/flags.py" in listed["system.interface_test"].files)
     sources = [str(path) for path in pathlib.Path("src").rglob("*.c")]
 
     def without(labels, paths):

@@ -7,8 +7,12 @@ import os
 import re
 import shutil
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
+from project_copy import write
 
 TESTS = {
     "passes": "cluster.say('fine')",
@@ -29,13 +33,6 @@ nightly passes --engine=raft,all
 """
 
 
-def write(path, text):
-    os.makedirs(os.path.dirname(path), exist_ok=True)
-    with open(path, "w", encoding="utf-8") as file:
-        file.write(text)
-    os.chmod(path, 0o755)
-
-
 def copy_project(run):
     root = os.path.join(run.folder, "project")
     for stub in ("script/deps", "script/planted", "build/release/synod", "build/quick/synod", "build/dev/synod"):
@@ -49,7 +46,7 @@ def copy_project(run):
         os.makedirs(f"{root}/src/consensus/{engine}")
     write(f"{root}/test/fuzz/one_fuzz.c", "")
     for name, body in TESTS.items():
-        write(f"{root}/test/system/{name}.py",
+        write(f"{root}/test/system/area/{name}.py",
               f"import cluster\ndef test(run):\n    {body}\ncluster.main(test, cluster.parser('').parse_args())\n")
     write(f"{root}/test/system/runs.txt", RUNS)
     return root
@@ -60,7 +57,7 @@ def test(run):
 
     def script_test(arguments):
         environment = {name: value for name, value in os.environ.items() if not name.startswith("SYNOD_")}
-        environment.update(PYTHONPATH=os.path.dirname(cluster.__file__), SYNOD_TEST_RUNS=f"{root}/runs")
+        environment.update(PYTHONPATH=cluster.LIB, SYNOD_TEST_RUNS=f"{root}/runs")
         done = subprocess.run([f"{root}/script/test", *arguments.split()], env=environment, text=True, check=False,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=300)
         return done.returncode, done.stdout.splitlines()

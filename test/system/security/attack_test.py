@@ -4,12 +4,16 @@ use the API at the address for metrics, make little input cost much, keep others
 """
 import contextlib
 import json
+import os
 import socket
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import http2
-import users_test
+import user_commands
 
 MIB = 1 << 20
 
@@ -67,7 +71,7 @@ def logins_take_turns(check, member):
     with api.Api(member.endpoint) as stranger:
         flood = [stranger.Authenticate.future(api.AuthenticateRequest(name="x")) for _ in range(100)]
         code(stranger.AuthStatus, api.AuthStatusRequest())
-        users_test.token_of(member, "root")
+        user_commands.token_of(member, "root")
         check("a login overtakes a flood of them", sum(call.done() for call in flood) < 90)
 
 
@@ -101,8 +105,8 @@ def test(run):
     made = run.cluster(size=1, extra=[f"--listen-metrics-urls=http://127.0.0.1:{port}", "--audit-log=all"]).start()
     member = made.members[0]
     metrics_address(check, port)
-    users_test.make_users(users_test.Shell(run, made))
-    root, app = (users_test.token_of(member, name) for name in ("root", "app"))
+    user_commands.make_users(user_commands.Shell(run, made))
+    root, app = (user_commands.token_of(member, name) for name in ("root", "app"))
     made.metadata = [("token", root)]
     slots = member.status(30).raftIndex
     for _ in range(20):

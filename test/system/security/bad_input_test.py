@@ -16,13 +16,30 @@ import sys
 import threading
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 import peer_link as link
-from http2 import (CONTINUATION, DATA, GOAWAY, HEADERS, PING, PREFACE, PRIORITY, PUSH, RST, SETTINGS,
-                   START, WINDOW, call, frame, literal, request)
+from http2 import (
+    CONTINUATION,
+    DATA,
+    GOAWAY,
+    HEADERS,
+    PING,
+    PREFACE,
+    PRIORITY,
+    PUSH,
+    RST,
+    SETTINGS,
+    START,
+    WINDOW,
+    call,
+    frame,
+    literal,
+    request,
+)
 
 # --- flags ----------------------------------------------------------------------------------------
 

@@ -1,9 +1,13 @@
 #!/usr/bin/python3
 """A password on the command line is overwritten in the process list, and still works."""
 import contextlib
+import os
 import pathlib
 import socket
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 

@@ -16,13 +16,16 @@ Known differences from etcd 3.7, which are not compared:
 """
 import collections
 import itertools
+import os
 import shutil
+import sys
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import foreign
+import grpc
 
 KEYS = [b"a", b"aa", b"ab", b"b", b"b/1", b"b/2", b"c", b"zz"]
 USERS = ["u0", "u1", "u2", "u3"]

@@ -16,14 +16,16 @@ import tempfile
 import urllib.error
 import urllib.request
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import consul_wire
 import etcd_api as api
 import grpc
 import jute
 import resp
-from advice_test import synod, warnings
-from tls_test import Authority
+from status_warnings import synod, warnings
+from tls_setup import Authority
 
 PASSWORD = "first secret"
 HASH = "$2b$04$LyO1.KQiSfiIyOFVrIb6PuXBzzNKyWt0ichTTvmcVtV5pLHI9ry9y"

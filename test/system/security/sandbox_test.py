@@ -3,11 +3,14 @@
 
 --suite also runs the main system tests that way, and --test any one of them. It needs root.
 """
+import glob
 import json
 import os
 import signal
 import subprocess
 import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import sandbox
@@ -76,8 +79,8 @@ def test(run):
     del environment["SYNOD_TEST_UNSHARED"]
     for line in run.arguments.test + (SUITE if run.arguments.suite else []):
         name, *arguments = line.split()
-        status = run.spawn([sys.executable, os.path.join(cluster.ROOT, f"test/system/{name}.py"), "--binary", binary, *arguments],
-                           env=environment).wait()
+        [program] = glob.glob(f"{cluster.ROOT}/test/system/*/{name}.py")
+        status = run.spawn([sys.executable, program, "--binary", binary, *arguments], env=environment).wait()
         if status != cluster.SKIPPED:  # then it has printed the reason
             check.equal(f"under the units: {line}", status, 0)
     check.finish()

@@ -7,15 +7,17 @@ member has lost a part of its past, and that there is an election of the highest
 serves, and to members on their way back. It serves throughout, and after a restart of everything.
 """
 import collections
+import os
 import struct
 import sys
 import threading
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 import peer_link as link
 
 # doc/formats/message.md

@@ -1,8 +1,12 @@
 #!/usr/bin/python3
 """The manual's grant for the ZooKeeper subtree /web covers that subtree, and no sibling whose name begins the same."""
+import os
 import pathlib
 import re
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import jute
@@ -17,7 +21,8 @@ def test(run):
     member = made.members[0]
     jute.start(member)
     made.wait_ready()
-    example, = re.findall(r"<!-- run by: test/system/subtree_grant_test.py -->\n\n((?:    .*\n)+)", PAGE.read_text(encoding="utf-8"))
+    example, = re.findall(r"<!-- run by: test/system/security/subtree_grant_test.py -->\n\n((?:    .*\n)+)",
+                          PAGE.read_text(encoding="utf-8"))
     setup = ["synod user add web:pw", "synod user add root:pw", "synod user grant root root"]
     for line in (*setup, *example.splitlines(), "synod auth enable"):
         subprocess.run([run.binary, *line.split()[1:], "--endpoints", member.endpoint, "--timeout=60s"], check=True,

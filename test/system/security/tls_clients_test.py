@@ -4,17 +4,20 @@
 Each of them writes and reads a large value, and has a watch or a blocking read that its own write fires.
 """
 import logging
+import os
 import queue
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import consul_programs
 import kazoo.client
 import redis
 from consul_clients import Program
-from tls_test import Authority, https
+from tls_setup import Authority, https
 
 LARGE = "x" * 100_000  # several TLS records
 SESSION_S = 600  # kazoo pings after a third of this, which would end a stall

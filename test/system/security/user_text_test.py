@@ -8,11 +8,14 @@ import os
 import re
 import socket
 import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import browser
 import cluster
 import jute
-from tls_test import Authority
+from tls_setup import Authority
 
 BOM = b"\xef\xbb\xbf"
 NAME = "x\x1b[31m\x07\x9b\u202ey\u2066z"

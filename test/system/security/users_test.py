@@ -8,52 +8,17 @@ import hmac
 import json
 import os
 import subprocess
+import sys
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
+from user_commands import SECRETS, Shell, errors, make_users, must, token_of
 
-SECRETS = {"root": "rOOt-pa55", "app": "aPP-pa55", "new": "nEW-pa55"}
 shown = {*SECRETS.values()}  # and every token and key that a member has got
-errors = []
-
-
-class Shell:
-    """`synod` as a command, at one member or at all."""
-
-    def __init__(self, run, made):
-        self.run, self.made = run, made
-
-    def __call__(self, *arguments, user=None, at=None, stdin=""):
-        endpoints = [self.made.members[at].endpoint] if at is not None else self.made.endpoints
-        who = ["--user", f"{user}:{SECRETS.get(user, 'wrong')}"] if user else []
-        done = subprocess.run([self.run.binary, *arguments, *who, "--endpoints", ",".join(endpoints)],
-                              input=stdin, capture_output=True, text=True, timeout=60, check=False)
-        errors.append(done.stderr)
-        return done.returncode, done.stdout + done.stderr
-
-
-def must(result):
-    if result[0] != 0:
-        raise cluster.Failure(f"exit code {result[0]}: {result[1]}")
-    return result[1]
-
-
-def make_users(shell):
-    for text in ("\nsecret\n", "\ufeff \r\nsecret\r\n"):
-        for verb in ("add", "passwd"):
-            code, said = shell("user", verb, "root", stdin=text)
-            if code != 2 or "blank" not in said:
-                raise cluster.Failure(f"user {verb} accepts a blank first line: {said}")
-    must(shell("user", "add", "root", stdin=SECRETS["root"] + "\n"))
-    must(shell("user", "grant", "root", "root"))
-    must(shell("user", "add", f"app:{SECRETS['app']}"))
-    must(shell("role", "add", "app"))
-    must(shell("role", "grant", "app", "readwrite", "app/", "--prefix"))
-    must(shell("user", "grant", "app", "app"))
-    must(shell("auth", "enable"))
 
 
 def refused(result, words):
@@ -88,11 +53,6 @@ def check_old_etcdctl(check, made):
     check("etcdctl finds all members with --cluster", done.returncode == 0 and len(done.stdout.splitlines()) == 3, done.stderr)
     check("without a login, it gets no status", etcdctl("endpoint", "status", "--cluster").returncode != 0)
     check("and no peer URL", not any(member.peer_url in etcdctl("member", "list").stdout for member in made.members))
-
-
-def token_of(member, name):
-    return member.api.Authenticate(api.AuthenticateRequest(name=name, password=SECRETS[name]),
-                                   timeout=20).token
 
 
 def get_with(member, token, key=b"app/x"):

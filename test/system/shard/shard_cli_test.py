@@ -11,12 +11,14 @@ import subprocess
 import sys
 import termios
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
 import grpc
+import releases
 import shards
-import tls_test
-import upgrade_test
+import tls_setup
 
 from proxy import Proxy
 
@@ -393,7 +395,7 @@ def half_a_base(run):
 
 
 def last_release(run):
-    old = upgrade_test.release()
+    old = releases.release()
     for name, command, servers in (("from the last release", run.binary, ([old, "serve"], None)),
                                    ("to the last release", run.binary, (None, [old, "serve"])),
                                    ("by the last release's command", old, (None, None))):
@@ -452,7 +454,7 @@ def large_revisions(run):
 
 
 def security(run):
-    authorities = [tls_test.Authority(run.folder, name) for name in ("ca-a", "ca-b")]
+    authorities = [tls_setup.Authority(run.folder, name) for name in ("ca-a", "ca-b")]
     members = []
     for ca, name in zip(authorities, "ab"):
         ca.issue(f"server-{name}")
@@ -460,7 +462,7 @@ def security(run):
         made = run.cluster(1, ["--cert-file", ca.file(f"server-{name}"), "--key-file", ca.file(f"server-{name}", "key"),
                                "--trusted-ca-file", ca.path, "--client-cert-auth", "--bcrypt-cost=4"], f"tls-{name}")
         member = made.members[0]
-        member.start("--listen-client-urls", f"{member.client_url},{tls_test.https(member)}")
+        member.start("--listen-client-urls", f"{member.client_url},{tls_setup.https(member)}")
         members.append(made.wait_ready().members[0])
     a, b = members
 
@@ -475,8 +477,8 @@ def security(run):
 
     put(a, PREFIX + b"k")
     enable(a, PASSWORD)
-    both = ["--endpoints", tls_test.https(a), *tls("", authorities[0], "client-a"), *tls("to-", authorities[1], "client-b")]
-    split = ["shard", "split", "/app/", "--to", tls_test.https(b).removeprefix("https://"), *both]
+    both = ["--endpoints", tls_setup.https(a), *tls("", authorities[0], "client-a"), *tls("to-", authorities[1], "client-b")]
+    split = ["shard", "split", "/app/", "--to", tls_setup.https(b).removeprefix("https://"), *both]
     root = ["--user", f"root:{PASSWORD}"]
     ends("no user", synod(run, *split), 1, "root role")
     ends("a user without the root role", synod(run, *split, "--user", f"bob:{PASSWORD}"), 1, "root role")
@@ -486,7 +488,7 @@ def security(run):
     ends("adding it", synod(run, "user", "add", "bob:x", "--endpoints", b.endpoint, "--user", f"root:{PASSWORD}b"), 0)
     ends("the source's password at the target", synod(run, *split, *root), 1, "the target")
     ends("TLS and users on both sides", synod(run, *split, *root, "--to-password", PASSWORD + "b"), 0, "Writes paused")
-    ends("the record says https", synod(run, "shard", "list", *both, *root), 0, tls_test.https(b))
+    ends("the record says https", synod(run, "shard", "list", *both, *root), 0, tls_setup.https(b))
     plain = ["status", "--endpoints", f"{a.endpoint},{b.endpoint}"]
     for user, warns in (([], True), (["--user", f"root:{PASSWORD}b"], False)):
         done = synod(run, *plain, *user)

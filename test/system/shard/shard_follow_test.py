@@ -10,10 +10,12 @@ import subprocess
 import sys
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
 from browser import Browser
-from tls_test import Authority
+from tls_setup import Authority
 
 SPANS = "more than one cluster"
 

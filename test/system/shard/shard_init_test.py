@@ -4,17 +4,20 @@
 With TLS and as the user app, clients behind the proxy write, watch, hold and await a lock, and renew leases. None may get an
 error that the page does not name.
 """
+import os
 import queue
 import subprocess
 import sys
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
 import grpc
 import shards
-from init_test import Operator, variables
+from init_directory import Operator, variables
 
 from proxy import Proxy
 

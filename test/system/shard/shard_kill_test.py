@@ -10,11 +10,13 @@ import shutil
 import signal
 import sys
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
 import shards
 import verdict
-from backup_test import restore, tool
+from backups import restore, tool
 from clients import Client, Leaseholder, Watcher
 from shards import get, put
 

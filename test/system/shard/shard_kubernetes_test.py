@@ -12,9 +12,11 @@ import sys
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import shards
-from kubernetes_test import CORE, EXAMPLE, KUBERNETES, Kubernetes, Ledger, Storage, example_flags, execute, programs
+from kube_apiserver import CORE, EXAMPLE, KUBERNETES, Kubernetes, Ledger, Storage, example_flags, execute, programs
 
 from proxy import Proxy
 

@@ -6,34 +6,23 @@ TLS with authentication. Pauses are printed. --acceptance splits 100,000
 leased keys at 1,000 writes/s, requires a pause below 250 ms, and needs a quiet machine.
 """
 import json
+import os
 import pathlib
 import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
 import grpc
 import shards
-import tls_test
-from proxy_failover_test import Renewer
-from shards import MOVED, MOVING, OK, OUTSIDE, get, grant, outcome, put, span
+import tls_setup
+from keep_alive import Renewer
+from shards import MOVED, MOVING, OK, OUTSIDE, PREFIX, etcdctl, get, grant, outcome, proxy_for, put, span
 from stalls import Stalls
 
 from proxy import Proxy
-
-PREFIX = b"app/"
-
-
-def proxy_for(run, made, prefix=PREFIX):
-    return Proxy(run, made.endpoints, "--prefix", prefix.decode()).start()
-
-
-def etcdctl(run, front, name, *words):
-    """Starts it, and returns the process and the path of its output."""
-    path = pathlib.Path(run.folder, name + ".out")
-    with open(path, "wb") as out:
-        return run.spawn(["etcdctl", "--endpoints", front.endpoint, "--dial-timeout=60s", *words], stdout=out, stderr=out), path
-
 
 # --- A split under load ----------------------------------------------------------------------------------------------------
 
@@ -270,7 +259,7 @@ def refusals(run, check):
         check_all(check, f"local keys at {name}", one, OK, (b"app",), (b"local/key",), (b"app/none",))
     check.equal("each side has its own compact_rev_key", [get(one, b"compact_rev_key") for one in (old, front.api)], [b"7", b"0"])
     check("the target continues above the source's revision", put(front.api, b"app/new") > done["revision"])
-    check.equal("etcdctl finds both sides healthy", [tls_test.command(run, "etcdctl", "endpoint", "health", "--endpoints", one.endpoint)[0]
+    check.equal("etcdctl finds both sides healthy", [tls_setup.command(run, "etcdctl", "endpoint", "health", "--endpoints", one.endpoint)[0]
                                                      for one in (old, new, front)], [0, 0, 0])
     check.equal("a prefix proxy refuses queues and Hold", [
         outcome(front.api.channel.unary_unary("/synod.v1.Stream/Publish"), b"")[0],
@@ -350,14 +339,14 @@ def everything(run, check):
 
 def secured(run, check):
     """Each cluster has its own CA and root password. The proxy trusts both."""
-    sides, authorities = [], [tls_test.Authority(run.folder, name) for name in ("ca-source", "ca-target")]
+    sides, authorities = [], [tls_setup.Authority(run.folder, name) for name in ("ca-source", "ca-target")]
     for number, ca in enumerate(authorities):
         ca.issue(f"server-{number}")
         made = run.cluster(1, name=f"secured-{number}", extra=[
             "--cert-file", ca.file(f"server-{number}"), "--key-file", ca.file(f"server-{number}", "key"), "--bcrypt-cost=4"])
-        made.members[0].start("--listen-client-urls", f"{made.members[0].client_url},{tls_test.https(made.members[0])}")
+        made.members[0].start("--listen-client-urls", f"{made.members[0].client_url},{tls_setup.https(made.members[0])}")
         sides.append(made.wait_ready())
-    source, target = (tls_test.https(made.members[0]) for made in sides)
+    source, target = (tls_setup.https(made.members[0]) for made in sides)
     both = pathlib.Path(run.folder, "both.pem")
     both.write_bytes(b"".join(pathlib.Path(ca.path).read_bytes() for ca in authorities))
     trust, root = ["--cacert", authorities[0].path, "--to-cacert", authorities[1].path], ["--user=root", "--password=one"]

@@ -4,6 +4,7 @@
 Parts: etcdctl's watch, lock and election behind a proxy, and libsynod with and without one; the notifications of many watches
 on one stream, with and without connection threads; a watch that is behind, at a member that applies the move late.
 """
+import os
 import pathlib
 import queue
 import signal
@@ -12,12 +13,13 @@ import sys
 import threading
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import etcd_api as api
 import grpc
 import shards
-from shard_test import PREFIX, etcdctl, proxy_for
-from shards import put
+from shards import PREFIX, etcdctl, proxy_for, put
 
 MANY = 8000  # their notifications fill the windows of the client and the proxy
 

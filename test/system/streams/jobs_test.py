@@ -21,10 +21,11 @@ import sys
 import threading
 import time
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 import streams
 
 HOLD = 1.0  # seconds

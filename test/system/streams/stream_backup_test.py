@@ -3,12 +3,16 @@
 while a topic turns over. A real etcd is started from it and saves it again, and a cluster is restored from that."""
 import base64
 import json
+import os
 import shutil
+import sys
 import threading
 import urllib.request
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-from backup_test import etcdctl, restore, to_etcd, tool
+from backups import etcdctl, restore, to_etcd, tool
 
 LENGTH = cluster.by_level(2000, 20000, 200000)
 

@@ -6,12 +6,14 @@ import json
 import os
 import signal
 import subprocess
+import sys
 import urllib.request
 
-import grpc
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+import grpc
 import resp
 from streams import DEAD, GROUP, body, metric, publishing, queue, settling, taking
 

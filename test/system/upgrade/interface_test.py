@@ -7,6 +7,9 @@ the release documents (interface/documented.py).
 The check runs each collector once, so a collector must wait for the state in which its facts show.
 """
 import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 from interface import c_library, commands, deployment, flags, members, protocol, python_module, record, shards, tools

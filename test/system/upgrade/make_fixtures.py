@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Writes the fixtures of one release to test/system/data/, with the answers of that release's program.
 
-    test/system/make_fixtures.py --binary PROGRAM COMMIT [NAME...]
+    test/system/upgrade/make_fixtures.py --binary PROGRAM COMMIT [NAME...]
 
 For a release that stores a new kind of data, first add a writer and a reader to fixture_data.py, and the feature to PLANS.
 Never regenerate a release's fixtures with another program.
@@ -15,6 +15,8 @@ import subprocess
 import sys
 import tarfile
 from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import cluster

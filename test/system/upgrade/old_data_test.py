@@ -16,6 +16,8 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import fixture
 import fixture_data

@@ -15,51 +15,22 @@ import subprocess
 import sys
 import time
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import fixture
 import jute
 import verdict
 from clients import PREFIX, Client, Leaseholder, Operation, Prober, Watcher
+from key_sets import keys_of, names, put
 from protocol_load import StreamLoad, ZnodeLoad
-from recover_test import keys_of, names, put
+from releases import release
 
 IDLE_S = 4  # long enough for the records that a member writes when its log is quiet
-
-# The commit of the last release: members of one release and the next work together. Whoever makes a release
-# writes it here.
-RELEASE = "61ad00cd"
 # Its newest cluster version.
 FLOOR = 9
 # The flags with which it keeps a new cluster at version 1.
 BOOTSTRAP = ["--value-compression=off"]
-
-
-@cluster.exclusively("release")
-def release():
-    """Its program, built once from the history."""
-    commit = RELEASE
-    folder = os.path.join(cluster.ROOT, "build", "releases", commit)
-    binary = os.path.join(folder, "synod")
-    if os.path.exists(binary):
-        return binary
-    archive = shutil.which("git") and subprocess.run(["git", "-C", cluster.ROOT, "archive", commit], capture_output=True, check=False)
-    if not archive or archive.returncode != 0:
-        cluster.skip(f"commit {commit} is not in this clone: run git fetch --unshallow, or pass --old BINARY")
-    source = os.path.join(folder, "source")
-    shutil.rmtree(folder, ignore_errors=True)
-    os.makedirs(source)
-    cluster.say(f"building {commit}")
-    subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-    # The cheapest build. Warnings are off, because a newer compiler must not reject a released source tree.
-    configure = ["cmake", "--preset", "quick", "-DSYNOD_OPTIMIZE=-O0;-g0;-w", "-DCMAKE_C_FLAGS_RELEASE="]
-    for command in (configure, ["cmake", "--build", "--preset", "quick", "--target", "synod"]):
-        done = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)
-        if done.returncode != 0:
-            raise cluster.Failure(f"{commit} does not build:\n{(done.stdout + done.stderr)[-3000:]}")
-    shutil.copy(os.path.join(source, "build", "quick", "synod"), binary + ".new")
-    os.rename(binary + ".new", binary)
-    shutil.rmtree(source)
-    return binary
 
 
 class Upgrade:

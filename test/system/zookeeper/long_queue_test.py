@@ -6,8 +6,12 @@ which does not depend on what else the machine does. Snapshots are not in it: th
 no more than the log does, and `synod bench queue --backlog` includes them. Memory is what the kernel counts as resident.
 """
 import glob
+import os
 import statistics
+import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api

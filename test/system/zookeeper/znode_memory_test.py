@@ -4,12 +4,15 @@ ZooKeeper's heap after a full collection. Both load the same snapshot."""
 import os
 import re
 import struct
+import sys
 import time
 import zlib
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import zookeeper_real
-from backup_test import tool
+from backups import tool
 
 PARENTS = CHILDREN = 1000
 

@@ -3,12 +3,16 @@
 
 With --real, ZooKeeper 3.9 writes the files, must refuse to start after the migration, and must serve again after the way back.
 """
+import os
 import re
 import shutil
 import struct
 import subprocess
+import sys
 import zlib
 from pathlib import Path
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 from jute import OPEN, Connection, pack

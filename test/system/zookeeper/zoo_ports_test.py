@@ -1,11 +1,15 @@
 #!/usr/bin/python3
 """With --zoo-cfg and without authentication, only ZooKeeper's own port and the owner's socket serve data."""
+import os
 import re
 import shlex
 import socket
 import stat
 import subprocess
+import sys
 from pathlib import Path
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import cluster

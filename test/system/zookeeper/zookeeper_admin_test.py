@@ -1,35 +1,23 @@
 #!/usr/bin/python3
 """What ZooKeeper's operators use: members start from zoo.cfg and myid, and answer four-letter words, the admin server's
 commands and Prometheus. With --real, ZooKeeper 3.9 has to give the words that are expected here."""
-import json
 import logging
 import os
 import re
 import socket
+import sys
 from pathlib import Path
 
-from kazoo.client import KazooClient
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 
 import cluster
-from backup_test import tool
-from tls_test import Authority
+from backups import tool
+from tls_setup import Authority
+from zookeeper_admin import command, connect, monitor
 from zookeeper_real import Ensemble, Server, word
 
 NOT_SERVING = "This ZooKeeper instance is not currently serving requests"
-
-
-def connect(address, **options):
-    client = KazooClient(address, timeout=100, **options)
-    client.start(120)
-    return client
-
-
-def monitor(server):
-    return dict(re.findall(r"(?m)^zk_(\w+)\t(.*)", word(server.port, "mntr")))
-
-
-def command(server, name):
-    return json.loads(cluster.http_get(f"http://127.0.0.1:{server.admin}/commands/{name}", 60)[1])
 
 
 def words(check, ensemble, server, client):

@@ -6,14 +6,17 @@ of Stat. Of times only whether they are plausible; and what ZooKeeper takes out 
 authenticate, end, and move to other members with setWatches.
 """
 import collections
+import os
+import sys
 import time
 
-from kazoo.security import make_digest_acl_credential
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import jute
 import zookeeper_real
 from jute import OPEN
+from kazoo.security import make_digest_acl_credential
 
 SESSIONS = 4
 SUPER = make_digest_acl_credential("super", "secret")

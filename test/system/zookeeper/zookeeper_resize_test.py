@@ -6,13 +6,17 @@ With --real, ZooKeeper 3.9 runs the same procedures. The remaining checks are ab
 import contextlib
 import json
 import logging
+import os
 import re
 import shlex
 import shutil
 import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 from kazoo.client import KazooClient

@@ -11,14 +11,17 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 from unittest import mock
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import jute
-import upgrade_test
+import releases
 import zookeeper_real
-from backup_test import tool
+from backups import tool
 from jute import OPEN, Connection
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
@@ -202,7 +205,7 @@ def check_refusals(run, check):
 
 def check_cluster(run, check):
     """Only m1 has SASL configured. With --foreign, m2 runs the last release, and m1 finally rolls back to it."""
-    old = [run.arguments.old or upgrade_test.release(), "serve"] if run.arguments.foreign else None
+    old = [run.arguments.old or releases.release(), "serve"] if run.arguments.foreign else None
     made = run.cluster()
     first, second, third = made.members
     configuration = f"dataDir=.\nclientPort=1\nadmin.enableServer=false\njava.security.auth.login.config={write(run, 'm1.jaas', JAAS)}"

@@ -9,14 +9,17 @@ import re
 import socket
 import struct
 import subprocess
+import sys
 import threading
 import time
 from pathlib import Path
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
 import foreign
-from backup_test import tool
-from zookeeper_admin_test import command, connect, monitor
+from backups import tool
+from zookeeper_admin import command, connect, monitor
 from zookeeper_real import Server, classpath, word
 
 CONFIG = "/zookeeper/config"

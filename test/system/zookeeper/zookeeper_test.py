@@ -6,22 +6,25 @@ connection threads; otherwise only one has.
 That each answer is ZooKeeper's is shown by zookeeper_differential_test.py and zookeeper_clients_test.py.
 """
 import logging
+import os
 import queue
 import signal
 import socket
 import ssl
+import sys
 import time
 import types
 
-from kazoo.client import KazooClient
-from kazoo.security import make_digest_acl_credential
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import jute
 import production
-import tls_test
-import users_test
+import tls_setup
+import user_commands
 from jute import OPEN, Connection
+from kazoo.client import KazooClient
+from kazoo.security import make_digest_acl_credential
 
 SUPER = ("auth", 0, "digest", "super:secret")
 CREATED, DELETED, CHANGED, CHILDREN = 1, 2, 3, 4
@@ -115,10 +118,10 @@ def check_identities(check, made, tls):
 
 
 def check_users(check, made, tls):
-    member, secret = made.members[2], users_test.SECRETS
-    shell = users_test.Shell(made.run, made)
-    users_test.make_users(shell)
-    users_test.must(shell("role", "grant", "app", "readwrite", "/m1", user="root"))
+    member, secret = made.members[2], user_commands.SECRETS
+    shell = user_commands.Shell(made.run, made)
+    user_commands.make_users(shell)
+    user_commands.must(shell("role", "grant", "app", "readwrite", "/m1", user="root"))
     app, certified = connect(member), connect(member, tls=tls)
     tries = [("setData", "/m1", "", -1), ("getData", "/m1", False), ("setData", "/m2", "", -1), ("getData", "/m2", False)]
     check.equal("with the cluster's users enabled, nobody gets nothing", brief(app.pipeline(*tries)), [-102] * 4)
@@ -134,10 +137,10 @@ def check_users(check, made, tls):
     check("and the writes, and no password", '"setData","name":"/m2","outcome":"PermissionDenied"' in log and secret["app"] not in log, log)
     watcher = connect(member)
     watcher.pipeline(("auth", 0, "synod", f"app:{secret['app']}"), ("getData", "/m1", True))
-    users_test.must(shell("user", "passwd", "app", user="root", stdin=secret["new"] + "\n"))
+    user_commands.must(shell("user", "passwd", "app", user="root", stdin=secret["new"] + "\n"))
     began = time.monotonic()
     check("a new password closes who would miss its events", watcher.next() is None and time.monotonic() < began + 8)
-    users_test.must(shell("auth", "disable", user="root"))
+    user_commands.must(shell("auth", "disable", user="root"))
 
 
 def check_tls_records(check, member, tls):
@@ -307,7 +310,7 @@ def start_cluster(run, authority, **options):
 def test(run):
     logging.getLogger("kazoo").setLevel(logging.CRITICAL)
     check = cluster.Checks()
-    authority = tls_test.Authority(run.folder, "authority")
+    authority = tls_setup.Authority(run.folder, "authority")
     tls = ssl.create_default_context(cafile=authority.path)
     tls.load_cert_chain(*authority.issue("app", "app/O=a, b")[1::2])
     made = start_cluster(run, authority, spare=1)

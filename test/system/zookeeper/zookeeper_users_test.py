@@ -7,14 +7,16 @@ import json
 import logging
 import os
 import subprocess
+import sys
 import threading
 import urllib.request
 
-from kazoo.client import KazooClient
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import engine_rounds
 import foreign
+from kazoo.client import KazooClient
 from zookeeper_real import Ensemble
 
 CLICKHOUSE = "/usr/sbin/clickhouse-server"

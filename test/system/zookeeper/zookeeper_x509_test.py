@@ -3,14 +3,18 @@
 With --previous, members of the last release share the data."""
 import base64
 import logging
+import os
 import socket
 import ssl
 import struct
 import subprocess
+import sys
 from pathlib import Path
 
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
 import cluster
-from tls_test import Authority
+from tls_setup import Authority
 from zookeeper_real import Ensemble, Server
 
 UTF8, NUMERIC, PRINTABLE, T61, IA5, UNIVERSAL, BMP = 12, 18, 19, 20, 22, 28, 30
@@ -249,8 +253,8 @@ def test(run):
     _, certificate, _, key = authority.issue("server")
     Path(run.folder, "both.pem").write_text(Path(key).read_text() + Path(certificate).read_text())
     if run.arguments.previous is not None:
-        import upgrade_test
-        rolling_upgrade(run, check, authority, run.arguments.previous or upgrade_test.release())
+        import releases
+        rolling_upgrade(run, check, authority, run.arguments.previous or releases.release())
     else:
         subjects(run, check, authority)
         super_user(run, check, authority)

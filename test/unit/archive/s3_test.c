@@ -1,4 +1,4 @@
-/* The pure parts of the S3 bucket. test/system/archive_s3_test.py covers the requests. */
+/* The pure parts of the S3 bucket. test/system/archive/archive_s3_test.py covers the requests. */
 #include "archive/bucket/credentials.h"
 #include "archive/bucket/document.h"
 #include "archive/bucket/settings.h"

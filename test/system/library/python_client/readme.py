@@ -2,7 +2,7 @@
 import subprocess
 import sys
 
-import apply_test
+import apply_site
 
 from .rig import PATIENCE, Rig, readme_blocks
 
@@ -12,10 +12,10 @@ def test(rig: Rig) -> None:
     if not rig.run.profile:
         rig.check.equal("the example works without a login", rig.program(example, imported=False), (0, "cat.png\n", ""))
         return
-    site = apply_test.Site(rig.run, "prod", [1])
+    site = apply_site.Site(rig.run, "prod", [1])
     site.describe([1], users="  app: {readwrite: [app/]}\n")  # the default of synod init
     site.start(1)
-    apply_test.says(rig.check, "the cluster is bootstrapped", site.apply("--bootstrap"), 0)
+    apply_site.says(rig.check, "the cluster is bootstrapped", site.apply("--bootstrap"), 0)
     done = subprocess.run(["sh", "-c", '. prod/app.env && exec "$0" -c "$1"', sys.executable, example], cwd=rig.run.folder,
                           env={**rig.run.environment(), "PYTHONPATH": rig.packages, "SYNOD_TIMEOUT": f"{PATIENCE}s"},
                           capture_output=True, text=True, timeout=2 * PATIENCE, check=False)

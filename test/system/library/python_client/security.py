@@ -5,7 +5,7 @@ from pathlib import Path
 from unittest import mock
 
 import synod
-import tls_test
+import tls_setup
 
 from .rig import PATIENCE
 
@@ -14,12 +14,12 @@ from .rig import PATIENCE
 def test(rig):
     for name in "SYNOD_CACERT", "SYNOD_USER":  # the profile's do not fit this cluster
         os.environ.pop(name, None)
-    authority, other = (tls_test.Authority(rig.run.folder, name) for name in ("ca", "other-ca"))
+    authority, other = (tls_setup.Authority(rig.run.folder, name) for name in ("ca", "other-ca"))
     for name in "server", "client":
         authority.issue(name)
     made = rig.run.cluster(name="secure", extra=["--bcrypt-cost=4"], plain=True)
     for member in made.members:
-        member.start("--listen-client-urls", f"{member.client_url},{tls_test.https(member)}", "--cert-file", authority.file("server"),
+        member.start("--listen-client-urls", f"{member.client_url},{tls_setup.https(member)}", "--cert-file", authority.file("server"),
                      "--key-file", authority.file("server", "key"), "--trusted-ca-file", authority.path, "--client-cert-auth")
     made.wait_healthy()
     for words in ("user add root:secret", "user grant-role root root", "user add app:word", "role add app", "user grant-role app app",

@@ -1,5 +1,5 @@
 """The client commands and their subcommands, run against a single member."""
-from import_files_test import snapshot
+from zookeeper_import import snapshot
 
 from .build import Build
 from .shell import Shell

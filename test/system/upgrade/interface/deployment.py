@@ -3,7 +3,7 @@ import re
 import subprocess
 
 import cluster
-from init_test import replace, variables
+from init_directory import replace, variables
 
 from . import metrics
 from .build import Build
