@@ -25,8 +25,8 @@ add_library(test_environment OBJECT unit/environment.c)
 target_link_libraries(test_environment PRIVATE PkgConfig::CMOCKA)
 
 # test/unit/<module>/<name>_test.c becomes the program <module>_<name>_test, linked with its module alone.
-set(modules base bolt quorum consensus store service journal replica net world monitor front_http front_etcd
-    front_redis front_zookeeper front_consul member client proxy agent archive terminal cli check sim explore)
+set(modules base bolt quorum consensus store service journal replica net world monitor backup front_http front_etcd
+    front_redis front_zookeeper front_consul member client proxy roster agent archive deploy migrate terminal cli check sim explore)
 foreach(module ${modules})
     file(GLOB tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}/*_test.c)
     file(GLOB support CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${module}/support_*.c)
@@ -149,13 +149,17 @@ if(SYNOD_FUZZ)
                 target_include_directories(${stem} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/unit)
                 target_compile_options(${stem} PRIVATE -Wno-missing-prototypes)
                 target_link_libraries(${stem} PRIVATE synod_${module} synod_world
-                    $<$<NOT:$<STREQUAL:${module},cli>>:synod_sim> # their symbols collide
                     $<$<STREQUAL:${module},front_etcd>:synod_front_synod>)
+                if(NOT module MATCHES "^(cli|deploy|migrate)$") # their symbols collide with the simulator's
+                    target_link_libraries(${stem} PRIVATE synod_sim)
+                endif()
                 target_link_options(${stem} PRIVATE -fsanitize=fuzzer)
             endif()
         endforeach()
     endforeach()
     target_link_libraries(service_compression_fuzz PRIVATE synod_compress)
+    target_link_libraries(backup_database_fuzz PRIVATE synod_front_synod)
+    target_link_libraries(migrate_sources_fuzz PRIVATE synod_backup)
     target_link_libraries(replica_catchup_fuzz PRIVATE synod_plan)
     target_sources(front_etcd_grpc_fuzz PRIVATE unit/journal/support_disk.c)
     # The target replaces these functions with its own, named __wrap_FUNCTION.
@@ -165,11 +169,11 @@ if(SYNOD_FUZZ)
     endfunction()
     fuzz_wraps(archive_s3_fuzz http_client_send http_client_close)
     fuzz_wraps(agent_relay_fuzz http_client_send check_start agent_now uv_queue_work)
-    fuzz_wraps(cli_archive_fuzz SHA256 cli_archive_fail)
-    fuzz_wraps(cli_sources_fuzz http_client_fetch import_fail uv_sleep)
+    fuzz_wraps(archive_replay_fuzz SHA256 cli_archive_fail)
+    fuzz_wraps(migrate_sources_fuzz http_client_fetch import_fail uv_sleep)
     fuzz_wraps(cli_startup_fuzz fopen net_address_resolve res_search regcomp)
-    fuzz_wraps(cli_zookeeper_source_fuzz dial_open dial_send dial_close uv_run uv_sleep session_try import_prepare
-               survey_tree record_before_write)
+    fuzz_wraps(migrate_zookeeper_source_fuzz dial_open dial_send dial_close uv_run uv_sleep session_try
+               import_prepare survey_tree record_before_write)
     fuzz_wraps(front_etcd_grpc_fuzz monitor_set_limits monitor_report_backup)
     fuzz_wraps(proxy_relay_fuzz connect net_lookup_start clock_gettime front_open)
 else() # script/check compiles them, and clang-tidy finds them in compile_commands.json

@@ -7,7 +7,7 @@
 #ifndef SYNOD_CLI_CLI_H
 #define SYNOD_CLI_CLI_H
 
-#include "cli/session/session.h"
+#include "session/session.h"
 
 /* A command is its help and flags, and one of three ways to run. */
 struct subcommand {

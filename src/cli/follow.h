@@ -2,7 +2,7 @@
 #ifndef SYNOD_CLI_FOLLOW_H
 #define SYNOD_CLI_FOLLOW_H
 
-#include "cli/session/session.h"
+#include "session/session.h"
 
 enum follow_patience {
     FOLLOW_ALWAYS,

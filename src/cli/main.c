@@ -7,9 +7,9 @@
 #include "cli/exec.h"
 #include "cli/process_list.h"
 #include "cli/serve/stand_in.h"
-#include "cli/session/signals.h"
 #include "cli/top/top.h"
-#include "cli/undo/undo.h"
+#include "session/signals.h"
+#include "undo/internal.h"
 #include "world/cpu.h"
 
 #include <errno.h>

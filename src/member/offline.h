@@ -3,7 +3,7 @@
 #ifndef SYNOD_MEMBER_OFFLINE_H
 #define SYNOD_MEMBER_OFFLINE_H
 
-#include "front/etcd/database.h"
+#include "backup/database.h"
 #include "journal/format.h"
 #include "member/member.h"
 #include "replica/identity.h"

@@ -1,7 +1,7 @@
 /* The proxy's health checks and metrics. doc/operations/proxy.md describes them. */
 #include "proxy/internal.h"
 
-#include "front/http/pages.h"
+#include "front/pages/pages.h"
 
 #define HEALTH_BYTES_MAX 4096
 

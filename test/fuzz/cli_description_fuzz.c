@@ -1,6 +1,6 @@
 /* Any text is read as a cluster.yaml, or refused with its name and a line. Adding to one that was
  * read either fails, or keeps what it describes. */
-#include "cli/deploy/init.h"
+#include "deploy/init.h"
 #include "world/real.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /* synod agent: runs the agent (src/agent) as a process, with its flags, files and tokens. */
-#include "cli/agent/addresses.h"
+#include "agent/config/addresses.h"
 #include "cli/agent/dev.h"
 #include "cli/cli.h"
 #include "cli/log_flags.h"

@@ -1,6 +1,6 @@
 /* synod archive: chooses the action, and implements keygen, list and retire. */
+#include "archive/options/open.h"
 #include "archive/run/feed.h"
-#include "cli/archive/archive.h"
 #include "world/log.h"
 
 #include <errno.h>

@@ -1,7 +1,7 @@
 /* synod archive export: writes the state at a time, a revision or a slot as an ordinary backup. */
-#include "cli/archive/replay.h"
+#include "archive/options/replay.h"
 #include "cli/backup/backup.h"
-#include "cli/session/signals.h"
+#include "session/signals.h"
 #include "world/real.h"
 
 #include <libgen.h>

@@ -1,5 +1,5 @@
 /* synod archive verify: reads every object, and replays each history through all of its bases. */
-#include "cli/archive/replay.h"
+#include "archive/options/replay.h"
 #include "world/real.h"
 
 static const struct option flags[] = {

@@ -1,8 +1,8 @@
 /* synod snapshot: saves one member's database to a file, inspects or verifies such a file, and
  * restores it as a member's data directory. */
 #include "cli/backup/backup.h"
-#include "cli/serve/root_hash.h"
 #include "consensus/engine.h"
+#include "member/root_hash.h"
 
 static const struct option flags[] = {
     {"data-dir", OPTION_STRING, .group = "Restore", .hint = "DIR",

@@ -3,9 +3,9 @@
  * the consumers (or by a rate), so the stream keeps its length. */
 #include "cli/bench/bench.h"
 #include "cli/cli.h"
-#include "cli/dial.h"
 #include "front/redis/resp.h"
 #include "service/stream/command.h"
+#include "session/dial.h"
 
 #define FIELD "data"
 #define GROUP "bench"

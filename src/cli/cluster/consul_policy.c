@@ -2,7 +2,7 @@
  * that space into intervals, and Consul's decision for an interval's first key holds for all. */
 #include "cli/cluster/consul_policy.h"
 
-#include "cli/agent/syntax.h"
+#include "agent/config/syntax.h"
 #include "cli/cli.h"
 #include "terminal/terminal.h"
 

@@ -1,7 +1,7 @@
 /* synod init: brings a cluster's directory up to date with its description and the arguments. */
 #include "cli/backup/backup.h"
 #include "cli/cli.h"
-#include "cli/deploy/init.h"
+#include "deploy/init.h"
 #include "world/real.h"
 
 #include <errno.h>

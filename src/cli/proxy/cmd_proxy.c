@@ -3,9 +3,9 @@
 #include "cli/log_flags.h"
 #include "cli/proxy/etcd_flags.h"
 #include "cli/serve/serve.h"
-#include "cli/session/signals.h"
 #include "cli/variables.h"
 #include "proxy/proxy.h"
+#include "session/signals.h"
 
 #define MIB (UINT64_C(1024) * 1024)
 #define CONNECTIONS_MAX 16384

@@ -6,7 +6,7 @@
 #include "cli/serve/feature_gates.h"
 #include "cli/serve/serve.h"
 #include "cli/serve/stand_in.h"
-#include "cli/session/signals.h"
+#include "session/signals.h"
 #include "world/log_outputs.h"
 
 static const struct options_spec serve_spec = {

@@ -4,7 +4,7 @@
 #include "cli/serve/default_host.h"
 #include "cli/serve/stand_in.h"
 #include "cli/serve/values.h"
-#include "cli/yaml_values.h"
+#include "terminal/yaml_values.h"
 
 #include <ctype.h>
 #include <errno.h>

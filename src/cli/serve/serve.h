@@ -4,8 +4,8 @@
 #ifndef SYNOD_CLI_SERVE_H
 #define SYNOD_CLI_SERVE_H
 
-#include "cli/serve/root_hash.h"
 #include "member/member.h"
+#include "member/root_hash.h"
 #include "replica/identity.h"
 #include "terminal/terminal.h"
 #include "world/real.h"

@@ -3,7 +3,7 @@
 #include "cli/status/survey.h"
 
 #include "base/unicode.h"
-#include "cli/shard/shard.h"
+#include "migrate/shard/shard.h"
 
 #include <stdlib.h>
 #include <synod_shard.pb-c.h>

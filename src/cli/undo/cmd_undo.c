@@ -1,5 +1,5 @@
 /* synod undo: the flags, and the choice of the earlier state. */
-#include "cli/undo/undo.h"
+#include "undo/internal.h"
 
 #include <string.h>
 

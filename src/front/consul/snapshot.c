@@ -1,5 +1,5 @@
 /* Streams a backup as the file state.bin in a gzipped tar archive, between meta.json and
- * SHA256SUMS. That is all that `consul snapshot save` verifies. cli/backup/unwrap.c reads it.
+ * SHA256SUMS. That is all that `consul snapshot save` verifies. backup/unwrap.c reads it.
  *
  * The gzip stream has only stored blocks. So the response's size is known in advance, and the event
  * loop spends no time on compression. */

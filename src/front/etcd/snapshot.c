@@ -2,7 +2,7 @@
  *
  * A snapshot in progress keeps old versions in memory. So a client that stops reading is cut off,
  * and the replica cancels a backup that keeps too much. */
-#include "front/etcd/backup.h"
+#include "backup/backup.h"
 #include "front/etcd/download.h"
 #include "front/etcd/handler.h"
 #include "replica/feed.h"

@@ -1,7 +1,7 @@
 /* Registers gRPC services and their routes, and writes their metrics under gRPC's and etcd's usual
  * names. doc/operations/metrics.md describes each metric. */
 #include "front/grpc/gateway.h"
-#include "front/http/pages.h"
+#include "front/pages/pages.h"
 
 #define LABELS_MAX 192
 

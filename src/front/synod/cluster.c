@@ -1,6 +1,6 @@
 /* The service synod.Cluster: the health status, the request for a bootstrap, reading and
  * changing the consensus algorithm, and finishing an upgrade. */
-#include "front/http/pages.h"
+#include "front/pages/pages.h"
 #include "front/synod/applied.h"
 #include "front/synod/internal.h"
 #include "monitor/monitor.h"

@@ -1,5 +1,5 @@
 /* Registers all gRPC services of the client port, etcd's and Synod's own, with the server. */
-#include "front/http/pages.h"
+#include "front/pages/pages.h"
 #include "front/synod/applied.h"
 #include "front/synod/internal.h"
 #include "front/synod/limit_store.h"

@@ -19,7 +19,7 @@
 #define SYNOD_FRONT_ZOOKEEPER_INTERNAL_H
 
 #include "base/unicode.h"
-#include "front/http/pages.h"
+#include "front/pages/pages.h"
 #include "front/server/call.h"
 #include "front/zookeeper/front.h"
 #include "net/net.h"

@@ -4,7 +4,7 @@
 #ifndef SYNOD_MEMBER_OFFLINE_REPLAY_H
 #define SYNOD_MEMBER_OFFLINE_REPLAY_H
 
-#include "front/etcd/backup.h"
+#include "backup/backup.h"
 #include "journal/format.h"
 
 struct replay {

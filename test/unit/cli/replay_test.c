@@ -1,5 +1,5 @@
 /* Replays archives that are built slot by slot, with chosen clocks and coverage. */
-#include "cli/archive/replay.h"
+#include "archive/options/replay.h"
 #include "service/kv/command.h"
 #include "service/shard/command.h"
 #include "test.h"

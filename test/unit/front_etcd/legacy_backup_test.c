@@ -1,5 +1,5 @@
 /* Backups of the first release, written here byte by byte in its format. */
-#include "front/etcd/database.h"
+#include "backup/database.h"
 #include "front_etcd/support_replica.h"
 #include "test.h"
 

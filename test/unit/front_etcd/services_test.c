@@ -1,5 +1,5 @@
 /* Lease, Maintenance and Health through the whole front. */
-#include "front/etcd/database.h"
+#include "backup/database.h"
 #include "front_etcd/support_rig.h"
 #include "quorum/support_era.h"
 #include "store/support_hash.h"

@@ -1,5 +1,5 @@
 /* The pages, as bytes in and bytes out. */
-#include "front/http/pages.h"
+#include "front/pages/pages.h"
 #include "front/synod/synod.h"
 #include "front_etcd/support_replica.h"
 #include "test.h"

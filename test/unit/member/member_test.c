@@ -2,7 +2,7 @@
  * descriptor or libuv handle may be left. */
 #include "test.h"
 
-#include "front/etcd/backup.h"
+#include "backup/backup.h"
 #include "member/member.h"
 #include "member/offline.h"
 #include "world/real.h"

@@ -1,0 +1,376 @@
+/* synod shard, which moves a key prefix from a source to a target cluster: its command line, and
+ * the subcommands list and drop. */
+#include "migrate/shard/mover.h"
+#include "migrate/shard/shard.h"
+
+static const struct option flags[] = {
+    {"to", OPTION_LIST, .group = "For split and repair", .hint = "HOST:PORT,...",
+     .help = "the members of the target, for split a new and empty cluster; proxies dial these "
+             "addresses"},
+    {"local", OPTION_LIST, .hint = "KEY",
+     .help = "split: a key outside PREFIX that the target also accepts, with its own value; "
+             "repeatable"},
+    {"check", OPTION_BOOL, .help = "split: change nothing, and report what would go wrong"},
+    {"yes", OPTION_BOOL, .help = "split: do not ask for confirmation at a terminal"},
+    {"force", OPTION_BOOL, .help = "repair: do not ask for confirmation"},
+    {"to-user", OPTION_STRING, .env = "SYNOD_TO_USER", .hint = "NAME[:PASSWORD]",
+     .help = "user name at the target (default: --user)"},
+    {"to-password", OPTION_STRING, .env = "SYNOD_TO_PASSWORD", .hint = "TEXT",
+     .help = "password at the target"},
+    {"to-cacert", OPTION_STRING, .group = "For split, repair and drop", .hint = "FILE",
+     .help = "TLS: CA bundle for the target (default: --cacert)"},
+    {"to-cert", OPTION_STRING, .hint = "FILE",
+     .help = "TLS: client certificate for the target (default: --cert)"},
+    {"to-key", OPTION_STRING, .hint = "FILE",
+     .help = "TLS: client private key for the target (default: --key)"},
+    {.name = NULL},
+};
+
+static const struct options_spec spec = {
+    .command = "shard",
+    .summary = "move a key prefix to another cluster while clients write",
+    .arguments = "split PREFIX --to ENDPOINTS | list | drop PREFIX | repair PREFIX --to ENDPOINTS",
+    .description =
+        "split  copies the keys under PREFIX with their revisions, history and leases, pauses\n"
+        "       their writes briefly, and hands them to the target. First point their clients at\n"
+        "       `synod proxy --prefix PREFIX`, which follows the move. If the command is\n"
+        "       interrupted, run it again. After the move, running it again updates --to and\n"
+        "       --local. It raises both clusters' version to 6, and cannot be undone. It first\n"
+        "       warns of what could harm clients; --check reports only that, and exits with 1\n"
+        "       if it finds a problem.\n"
+        "list   shows the prefix that this cluster has received, and those that it gave away.\n"
+        "       If --endpoints has members of several clusters, it reports two owners of a "
+        "prefix.\n"
+        "drop   deletes the source's old copy of a moved prefix.\n"
+        "repair makes a source give up PREFIX again after a restore or recovery has made it\n"
+        "       forget the move. It also revokes the unused copy of a lease that is in both.\n"
+        "\n"
+        "--endpoints and --to name members, not proxies. An empty PREFIX means all keys.\n"
+        "Exit codes: 0 done, 1 refused, interrupted or two owners, 2 usage error, 3 PREFIX has\n"
+        "not moved (drop), 4 cannot connect, 5 timed out.\n",
+    .examples = "  synod shard split /jobs/ --endpoints 10.0.0.1:2379 --to 10.0.1.1:2379\n"
+                "  synod shard list --endpoints 10.0.0.1:2379\n"
+                "  synod shard drop /jobs/ --endpoints 10.0.0.1:2379\n",
+    .arguments_min = 1,
+    .arguments_max = 2,
+    .tables = {flags, session_flags},
+};
+
+static const struct rpc_method rpc_drop = SHARD_STEP("Drop");
+
+enum exit_code shard_open_target(struct session *target, const struct options *options,
+                                 const char *endpoints, const struct login *login, bool as_proxy)
+{
+    const struct options_spec plain = {.command = spec.command, .tables = {session_flags}};
+    bool own_ca = !as_proxy && options_given(options, "to-cacert");
+    bool own_cert = !as_proxy && options_given(options, "to-cert");
+    const char *user = login != NULL ? login->name : "";
+    const char *password = login != NULL ? login->password : "";
+    if (login != NULL && !as_proxy && options_given(options, "to-user"))
+        user = options_string(options, "to-user");
+    if (login != NULL && !as_proxy &&
+        (options_given(options, "to-user") || options_given(options, "to-password")))
+        password = options_string(options, "to-password");
+    const char *const values[][2] = {
+        {"endpoints", endpoints},
+        {"timeout", options_text(options, "timeout")},
+        {"json", options_bool(options, "json") ? "true" : "false"},
+        {"insecure-skip-tls-verify",
+         options_bool(options, "insecure-skip-tls-verify") && !own_ca ? "true" : "false"},
+        {"cacert", options_string(options, own_ca ? "to-cacert" : "cacert")},
+        {"cert", options_string(options, own_cert ? "to-cert" : "cert")},
+        {"key", options_string(options, own_cert ? "to-key" : "key")},
+        {"user", user},
+        {"password", password}};
+    struct options theirs;
+    char error[256];
+    bool good = true;
+    options_init(&theirs, &plain);
+    for (size_t i = 0; good && i < COUNT_OF(values); i++)
+        good = options_set(&theirs, values[i][0], values[i][1], error, sizeof error);
+    enum exit_code code = good ? session_open(target, &theirs) : usage_error(options, "%s", error);
+    target->command = "shard: the target";
+    options_release(&theirs);
+    return code;
+}
+
+/* session_call, with a remedy if the server has no such method. */
+static enum exit_code call_shard(struct session *session, const struct rpc_method *method,
+                                 const ProtobufCMessage *request)
+{
+    enum exit_code code = session_finish(
+        session, method, session_start(session, method, request, SYNOD_CALL_REPEATABLE));
+    if (session->rpc.status.code == GRPC_UNIMPLEMENTED)
+        (void)fprintf(stderr, "synod %s: the server %s\n", session->command,
+                      shard_unsupported(&session->rpc.status));
+    else
+        session_explain(session, method, code);
+    return code;
+}
+
+/* --- split and repair ------------------------------------------------------------------------- */
+
+static enum exit_code split(struct mover *mover, const char *const *local, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        mover->local_keys[mover->local_keys_count++] = pb_text(local[i]);
+    if (mover->import.check.only)
+        return split_check(mover);
+    mover_check_local_keys(mover);
+    return mover_run(mover, "The target now serves the prefix. Take new backups of both clusters: "
+                            "restoring an older\nbackup of the source would give the prefix two "
+                            "owners. Then delete the source's old\ncopy with `synod shard drop "
+                            "PREFIX`.\n");
+}
+
+static enum exit_code with_target(struct session *source, const struct options *options,
+                                  bool splits)
+{
+    const char *prefix = options->arguments[1];
+    size_t count;
+    const char *const *to = options_list(options, "to", &count);
+    char endpoints[SHARD_ENDPOINTS_MAX + 1] = "";
+    size_t size = 0;
+    for (size_t i = 0; i < count && size < sizeof endpoints; i++)
+        size += (size_t)snprintf(endpoints + size, sizeof endpoints - size, "%s%s",
+                                 i > 0 ? "," : "", to[i]);
+    if (size == 0 || size >= sizeof endpoints)
+        return usage_error(options, "%s needs --to with the target's members (at most %u bytes)",
+                           options->arguments[0], SHARD_ENDPOINTS_MAX);
+    const char *const *local = options_list(options, "local", &count);
+    if (count > SHARD_LOCAL_KEYS_MAX)
+        return usage_error(options, "--local takes at most %u keys", SHARD_LOCAL_KEYS_MAX);
+    for (size_t i = 0; i < count; i++) {
+        if (local[i][0] == '\0' || strlen(local[i]) > FENCE_PREFIX_MAX ||
+            bytes_begin(bytes_text(local[i]), bytes_text(prefix)))
+            return usage_error(options, "--local takes keys of 1 to %u bytes outside PREFIX",
+                               FENCE_PREFIX_MAX);
+    }
+    struct session target;
+    struct mover mover;
+    enum exit_code code = shard_open_target(&target, options, endpoints, &source->login, false);
+    if (code != EXIT_CODE_OK)
+        return code;
+    source->command = "shard: the source";
+    mover_init(&mover, options, source, &target, prefix);
+    mover.import.check.split = true;
+    mover.import.check.only = options_bool(options, "check");
+    mover_identify(&mover, false);
+    code =
+        splits ? split(&mover, local, count) : mover_repair(&mover, options_bool(options, "force"));
+    mover_release(&mover);
+    session_release(&target);
+    return code;
+}
+
+/* --- list ------------------------------------------------------------------------------------- */
+
+static const char *state_of(const Synod__V1__ShardRecord *record)
+{
+    static const char *const names[] = {"none",   "receiving", "active",
+                                        "frozen", "moved",     "dropped"};
+    return (size_t)record->phase < COUNT_OF(names) ? names[record->phase] : "unknown";
+}
+
+static void json_record(struct json *json, const char *key, const Synod__V1__ShardRecord *record)
+{
+    json_object_begin(json, key);
+    json_bytes(json, "prefix", bytes_pb(record->prefix));
+    json_text(json, "state", state_of(record));
+    json_id(json, "cluster_id", record->cluster);
+    json_array_begin(json, "endpoints");
+    for (const char *at = record->endpoints; *at != '\0'; at += *at == ',') {
+        size_t size = strcspn(at, ",");
+        json_bytes(json, NULL, bytes_of(at, size));
+        at += size;
+    }
+    json_array_end(json);
+    json_i64(json, "revision", record->revision);
+    json_u64(json, "keys", record->keys);
+    json_array_begin(json, "local_keys");
+    for (size_t i = 0; i < record->n_local_keys; i++)
+        json_bytes(json, NULL, bytes_pb(record->local_keys[i]));
+    json_array_end(json);
+    json_object_end(json);
+}
+
+static void print_json(const Synod__V1__ShardResponse *list, const json_t *conflicts)
+{
+    struct json json = json_begin();
+    if (list->own != NULL)
+        json_record(&json, "own", list->own);
+    else
+        json_raw(&json, "own", "null");
+    json_array_begin(&json, "moves");
+    for (size_t i = 0; i < list->n_moves; i++)
+        json_record(&json, NULL, list->moves[i]);
+    json_array_end(&json);
+    if (json_array_size(conflicts) > 0) {
+        json_key(&json, bytes_text("two_owners"));
+        (void)json_dumpf(conflicts, json.out, JSON_COMPACT | JSON_ENSURE_ASCII);
+    }
+    json_end(&json);
+}
+
+static void add_row(struct table *table, const Synod__V1__ShardRecord *record,
+                    const char *direction)
+{
+    table_bytes(table,
+                record->prefix.len > 0 ? bytes_pb(record->prefix) : bytes_text("(all keys)"));
+    table_cell(table, "%s", state_of(record));
+    table_cell(table, "%" PRIu64, record->keys);
+    table_cell(table, "%" PRId64, record->revision);
+    table_cell(table, "%s %" PRIx64, direction, record->cluster);
+    table_cell(table, "%s", record->endpoints[0] != '\0' ? record->endpoints : "-");
+}
+
+static void print_records(const Synod__V1__ShardResponse *found, bool two_owners)
+{
+    static const char *const titles[] = {"PREFIX",  "STATE",     ">KEYS HERE", ">REVISION",
+                                         "CLUSTER", "ENDPOINTS", NULL};
+    if (found->own == NULL && found->n_moves == 0) {
+        puts(two_owners ? "this cluster has no record of a move"
+                        : "no prefix has moved to or from this cluster");
+        return;
+    }
+    struct table table;
+    table_init(&table, titles);
+    if (found->own != NULL)
+        add_row(&table, found->own, found->own->from_etcd ? "from etcd" : "from");
+    for (size_t i = 0; i < found->n_moves; i++)
+        add_row(&table, found->moves[i], "to");
+    table_print(&table, stdout);
+    table_release(&table);
+    for (size_t i = 0; found->own != NULL && i < found->own->n_local_keys; i++) {
+        (void)fputs("local key: ", stdout);
+        print_line(bytes_pb(found->own->local_keys[i]));
+    }
+}
+
+static enum exit_code list(struct session *session)
+{
+    Synod__V1__ShardListRequest request = SYNOD__V1__SHARD_LIST_REQUEST__INIT;
+    enum exit_code code = call_shard(session, &rpc_shard_list, &request.base);
+    if (code != EXIT_CODE_OK)
+        return code;
+    Synod__V1__ShardResponse *response = session_take_response(session);
+    session_resolve(session);
+    json_t *conflicts = shard_two_owners(session);
+    if (session->json)
+        print_json(response, conflicts);
+    else
+        print_records(response, json_array_size(conflicts) > 0);
+    synod__v1__shard_response__free_unpacked(response, NULL);
+    for (size_t i = 0; !session->json && i < json_array_size(conflicts); i++)
+        print_safely(stdout, "\n! %s\n  %s\n", field_text(json_array_get(conflicts, i), "text"),
+                     field_text(json_array_get(conflicts, i), "advice"));
+    code = json_array_size(conflicts) > 0 ? EXIT_CODE_FAILED : EXIT_CODE_OK;
+    json_decref(conflicts);
+    return code;
+}
+
+/* --- drop ------------------------------------------------------------------------------------- */
+
+/* Until the target is active, the source's copy may be the only complete one. An active target
+ * answers Activate only if the proof is of its own move, and changes nothing. */
+static enum exit_code check_target_active(const struct options *options,
+                                          const Synod__V1__ShardRecord *move)
+{
+    struct session target;
+    enum exit_code code = shard_open_target(&target, options, move->endpoints, NULL, false);
+    if (code != EXIT_CODE_OK)
+        return code;
+    Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
+    request.prefix = move->prefix;
+    code = call_shard(&target, &rpc_shard_locate, &request.base);
+    const Synod__V1__ShardResponse *found = session_response(&target);
+    const Synod__V1__ShardRecord *own = code == EXIT_CODE_OK ? found->own : NULL;
+    if (own == NULL || own->phase != PHASE(ACTIVE) ||
+        !bytes_equal(bytes_pb(own->prefix), bytes_pb(move->prefix)) || found->header == NULL ||
+        found->header->cluster_id != move->cluster ||
+        session_try(&target, &rpc_shard_activate, &move->base) != EXIT_CODE_OK) {
+        print_safely(stderr,
+                     "synod shard: cannot confirm that the target at %s serves the prefix, so "
+                     "nothing was deleted. If it is running, run `synod shard split` again to "
+                     "finish the move, or to record the target's new address\n",
+                     move->endpoints);
+        if (code == EXIT_CODE_OK)
+            code = EXIT_CODE_FAILED;
+    }
+    session_release(&target);
+    return code;
+}
+
+static void report_drop(const struct session *session, uint64_t left)
+{
+    if (session->json) {
+        struct json json = json_begin();
+        json_text(&json, "state", left > 0 ? "dropping" : "done");
+        json_u64(&json, "keys_left", left);
+        json_end(&json);
+    } else if (left > 0) {
+        printf("dropping  %s keys left\n", format_count(left).text);
+    } else {
+        puts("The old copy is deleted. Its memory is freed by the next compaction.");
+    }
+    (void)fflush(stdout);
+}
+
+static enum exit_code drop(struct session *session, const struct options *options)
+{
+    const char *prefix = options->arguments[1];
+    Synod__V1__ShardRecord request = SYNOD__V1__SHARD_RECORD__INIT;
+    request.prefix = pb_text(prefix);
+    enum exit_code code = call_shard(session, &rpc_shard_locate, &request.base);
+    const Synod__V1__ShardResponse *found = session_response(session);
+    if (code != EXIT_CODE_OK)
+        return code;
+    if (found->n_moves == 0 || found->moves[0]->phase == PHASE(FROZEN) ||
+        !bytes_is(bytes_pb(found->moves[0]->prefix), prefix)) {
+        print_safely(stderr,
+                     "synod shard: this cluster has no finished move of the prefix \"%s\": see "
+                     "`synod shard list`\n",
+                     prefix);
+        return EXIT_CODE_NOTHING;
+    }
+    code = check_target_active(options, found->moves[0]);
+    uint64_t reported_ns = uv_hrtime();
+    for (uint64_t left = 1; left > 0 && code == EXIT_CODE_OK;) {
+        code = call_shard(session, &rpc_drop, &request.base);
+        found = session_response(session);
+        left = code == EXIT_CODE_OK && found->n_moves > 0 ? found->moves[0]->keys : 0;
+        if (code == EXIT_CODE_OK && (left == 0 || uv_hrtime() - reported_ns > SECOND)) {
+            report_drop(session, left);
+            reported_ns = uv_hrtime();
+        }
+    }
+    return code;
+}
+
+static enum exit_code run(struct session *session, const struct options *options)
+{
+    const char *verb = options->arguments[0];
+    bool splits = strcmp(verb, "split") == 0;
+    bool lists = strcmp(verb, "list") == 0;
+    bool repairs = strcmp(verb, "repair") == 0;
+    if (!splits && !lists && !repairs && strcmp(verb, "drop") != 0)
+        return usage_error(
+            options, "unknown subcommand \"shard %s\"; use split, list, drop or repair", verb);
+    if (options->arguments_count != (lists ? 1 : 2))
+        return usage_error(options, "shard %s takes %s", verb, lists ? "no argument" : "a PREFIX");
+    if (!splits && ((options_given(options, "to") && !repairs) || options_given(options, "local")))
+        return usage_error(options, "--local applies only to split, and --to to split and repair");
+    if (!splits && (options_given(options, "check") || options_given(options, "yes")))
+        return usage_error(options, "--check and --yes apply only to split");
+    if (!repairs && options_given(options, "force"))
+        return usage_error(options, "--force applies only to repair");
+    if (lists)
+        return list(session);
+    if (strlen(options->arguments[1]) > FENCE_PREFIX_MAX)
+        return usage_error(options, "PREFIX may have at most %u bytes", FENCE_PREFIX_MAX);
+    if (options_given(options, "to-cert") != options_given(options, "to-key"))
+        return usage_error(options, "--to-cert and --to-key must be set together");
+    return splits || repairs ? with_target(session, options, splits) : drop(session, options);
+}
+
+const struct subcommand cmd_shard = {&spec, .in_session = run};

@@ -1,0 +1,433 @@
+/* Users, roles and authentication for `synod apply`.
+ *
+ * Each listed user has a role of its own name, with the listed permissions. Like a member, a
+ * permission is taken away only with --prune, because the description may be stale. Other users and
+ * roles are never changed, and no role is revoked. A password is replaced only with
+ * --set-passwords, because a stale copy of the secrets would bring back a leaked one. */
+#include "deploy/apply/apply.h"
+
+#include <stdlib.h>
+
+#define AUTH "/etcdserverpb.Auth/"
+#define MAY_READ 1u
+#define MAY_WRITE 2u
+
+/* What the cluster has. All lists of names have the same wire format. */
+struct existing {
+    const Etcdserverpb__AuthRoleListResponse *users;
+    const Etcdserverpb__AuthRoleListResponse *roles;
+};
+
+static const Etcdserverpb__AuthRoleListResponse no_names =
+    ETCDSERVERPB__AUTH_ROLE_LIST_RESPONSE__INIT;
+
+static char *writable(const char *text)
+{
+    return (char *)(uintptr_t)text;
+}
+
+static const void *ask(struct apply *apply, const char *path, const char *name,
+                       const ProtobufCMessageDescriptor *response)
+{
+    Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
+    request.name = writable(name);
+    return link_call(apply, &(struct rpc_method){path, response, NULL}, &request.base);
+}
+
+static const Etcdserverpb__AuthRoleListResponse *ask_names(struct apply *apply, const char *path,
+                                                           const char *name)
+{
+    return ask(apply, path, name, &etcdserverpb__auth_role_list_response__descriptor);
+}
+
+static bool has_name(const Etcdserverpb__AuthRoleListResponse *list, const char *name)
+{
+    for (size_t i = 0; i < list->n_roles; i++) {
+        if (strcmp(list->roles[i], name) == 0)
+            return true;
+    }
+    return false;
+}
+
+static void plan(struct apply *apply, struct access_change change)
+{
+    apply->changes =
+        arena_more(&apply->round, apply->changes, apply->changes_count, sizeof *apply->changes);
+    apply->changes[apply->changes_count++] = change;
+}
+
+/* --- Permissions ------------------------------------------------------------------------------ */
+
+static const char *const access_names[] = {"no", "read", "write", "readwrite"};
+
+static unsigned access_of(const Authpb__Permission *permission)
+{
+    return permission->permtype == AUTHPB__PERMISSION__TYPE__READ    ? MAY_READ
+           : permission->permtype == AUTHPB__PERMISSION__TYPE__WRITE ? MAY_WRITE
+                                                                     : MAY_READ | MAY_WRITE;
+}
+
+static struct bytes end_of_prefix(struct arena *arena, struct bytes prefix)
+{
+    uint8_t *end = arena_alloc(arena, prefix.size + 1);
+    return bytes_of(end, prefix_end(prefix.data, prefix.size, end));
+}
+
+static const char *keys_text(struct arena *arena, struct bytes key, struct bytes end)
+{
+    if (bytes_equal(key, bytes_of("", 1)) && bytes_equal(key, end))
+        return "all keys";
+    char *first = escape_bytes(key);
+    char *last = escape_bytes(end);
+    const char *text = end.size == 0 ? arena_print(arena, "key %s", first)
+                       : bytes_equal(end, end_of_prefix(arena, key))
+                           ? arena_print(arena, "prefix %s", first)
+                           : arena_print(arena, "the keys from %s to %s", first, last);
+    free(first);
+    free(last);
+    return text;
+}
+
+/* `change` has the role and the keys. A grant replaces an earlier one on the same keys. */
+static void plan_range(struct apply *apply, struct access_change change, unsigned has,
+                       unsigned listed)
+{
+    static const Authpb__Permission__Type types[] = {[MAY_READ] = AUTHPB__PERMISSION__TYPE__READ,
+                                                     [MAY_WRITE] = AUTHPB__PERMISSION__TYPE__WRITE,
+                                                     [MAY_READ | MAY_WRITE] =
+                                                         AUTHPB__PERMISSION__TYPE__READWRITE};
+    struct arena *arena = &apply->round;
+    const char *keys = keys_text(arena, change.key, change.end);
+    unsigned wanted = apply->prune ? listed : listed | has;
+    if (wanted != listed)
+        lines_add(arena, &apply->kept,
+                  arena_print(arena,
+                              "role %s has %s on %s, which is not listed; --prune revokes it",
+                              change.name, access_names[has & ~listed], keys));
+    if (wanted == has)
+        return;
+    change.verb = wanted != 0 ? ACCESS_GRANT : ACCESS_REVOKE;
+    change.type = types[wanted];
+    if ((wanted & ~has) == 0)
+        change.text = arena_print(arena, "revoke %s on %s from role %s",
+                                  access_names[has & ~wanted], keys, change.name);
+    else
+        change.text =
+            arena_print(arena, "grant %s%s on %s to role %s", (has & ~wanted) != 0 ? "only " : "",
+                        access_names[wanted], keys, change.name);
+    plan(apply, change);
+}
+
+static enum round plan_role(struct apply *apply, const struct existing *existing,
+                            const struct described_user *user)
+{
+    static const Etcdserverpb__AuthRoleGetResponse none =
+        ETCDSERVERPB__AUTH_ROLE_GET_RESPONSE__INIT;
+    const Etcdserverpb__AuthRoleGetResponse *role = &none;
+    struct arena *arena = &apply->round;
+    if (has_name(existing->roles, user->name))
+        role = ask(apply, AUTH "RoleGet", user->name, none.base.descriptor);
+    else
+        plan(apply, (struct access_change){ACCESS_ADD_ROLE, user->name,
+                                           .text = arena_print(arena, "add role %s", user->name)});
+    if (role == NULL)
+        return link_failure(apply, "list its roles");
+    bool *listed = arena_zero(arena, role->n_perm * sizeof *listed);
+    for (size_t g = 0; g < user->grants_count; g++) {
+        const struct described_grant *grant = &user->grants[g];
+        struct bytes prefix = bytes_text(grant->prefix);
+        struct access_change change = {.name = user->name,
+                                       .key = prefix.size > 0 ? prefix : bytes_of("", 1),
+                                       .end = end_of_prefix(arena, prefix)};
+        unsigned has = 0;
+        for (size_t i = 0; i < role->n_perm; i++) {
+            if (bytes_equal(bytes_pb(role->perm[i]->key), change.key) &&
+                bytes_equal(bytes_pb(role->perm[i]->range_end), change.end)) {
+                has |= access_of(role->perm[i]);
+                listed[i] = true;
+            }
+        }
+        plan_range(apply, change, has,
+                   (grant->read ? MAY_READ : 0) | (grant->write ? MAY_WRITE : 0));
+    }
+    for (size_t i = 0; i < role->n_perm; i++) {
+        struct access_change change = {.name = user->name,
+                                       .key = bytes_pb(role->perm[i]->key),
+                                       .end = bytes_pb(role->perm[i]->range_end)};
+        if (!listed[i])
+            plan_range(apply, change, access_of(role->perm[i]), 0);
+    }
+    return ROUND_OK;
+}
+
+/* --- Users ------------------------------------------------------------------------------------ */
+
+static bool lists_role(const struct described_user *user, const char *role)
+{
+    for (size_t i = 0; user != NULL && i < user->roles_count; i++) {
+        if (strcmp(user->roles[i], role) == 0)
+            return true;
+    }
+    return false;
+}
+
+static bool lists_user(const struct description *description, const char *name)
+{
+    for (size_t i = 0; i < description->users_count; i++) {
+        if (strcmp(description->users[i].name, name) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* The role root needs no definition, and a listed user's role is added first. */
+static void plan_grant(struct apply *apply, const struct existing *existing, const char *name,
+                       const char *role)
+{
+    struct arena *arena = &apply->round;
+    if (strcmp(role, "root") == 0 || has_name(existing->roles, role) ||
+        lists_user(&apply->description, role))
+        plan(apply, (struct access_change){
+                        ACCESS_GRANT_ROLE, name, role,
+                        .text = arena_print(arena, "grant role %s to user %s", role, name)});
+    else
+        lines_add(arena, &apply->kept,
+                  arena_print(arena,
+                              "user %s lacks role %s, which does not exist; create it with `synod "
+                              "role add`, and run this command again",
+                              name, role));
+}
+
+/* `user` is NULL for root and the archiver, which have the role root. */
+static enum round plan_user(struct apply *apply, const struct existing *existing, const char *name,
+                            const struct described_user *user)
+{
+    const Etcdserverpb__AuthRoleListResponse *roles = &no_names;
+    const char *role = user != NULL ? name : "root";
+    struct arena *arena = &apply->round;
+    char password[PASSWORD_MAX] = ""; /* a dry run of --ssh has not created it yet */
+    if (has_name(existing->users, name)) {
+        roles = ask_names(apply, AUTH "UserGet", name);
+    } else if ((apply->ssh && apply->dry_run) || secret_read(apply, name, password)) {
+        plan(apply, (struct access_change){ACCESS_ADD_USER, name,
+                                           arena_string(arena, bytes_text(password)),
+                                           .text = arena_print(arena, "add user %s", name)});
+    } else if (apply->hook) { /* it runs before the chart updates the Secret */
+        text_cut(&apply->why, 0);
+        lines_add(arena, &apply->kept, arena_print(arena, "user %s has no password yet", name));
+        return ROUND_OK;
+    } else {
+        return ROUND_FAILED;
+    }
+    if (roles == NULL)
+        return link_failure(apply, "list its users");
+    if (!has_name(roles, role))
+        plan_grant(apply, existing, name, role);
+    for (size_t i = 0; user != NULL && i < user->roles_count; i++) {
+        if (!has_name(roles, user->roles[i]))
+            plan_grant(apply, existing, name, user->roles[i]);
+    }
+    for (size_t i = 0; i < roles->n_roles; i++) {
+        const char *other = roles->roles[i];
+        if (strcmp(other, role) == 0 || lists_role(user, other))
+            continue;
+        /* The Helm chart's manual has users grant further roles by hand. */
+        if (apply->view.directory == NULL || user == NULL)
+            lines_add(arena, &apply->notes,
+                      arena_print(arena, "user %s also has role %s", name, other));
+        else
+            lines_add(arena, &apply->kept,
+                      arena_print(arena,
+                                  "user %s also has role %s. If that is intended, add it to the "
+                                  "user's `roles` in " DESCRIPTION_FILE
+                                  "; otherwise: synod user revoke %s %s",
+                                  name, other, name, other));
+    }
+    return ROUND_OK;
+}
+
+static void plan_password(struct apply *apply, const char *name, enum password_state state)
+{
+    struct arena *arena = &apply->round;
+    const char *path = arena_print(arena, "%s/secrets/%s.password", apply->directory, name);
+    char password[PASSWORD_MAX];
+    if (state == PASSWORD_FAILS && apply->set_passwords && secret_read(apply, name, password))
+        plan(apply, (struct access_change){
+                        ACCESS_SET_PASSWORD, name, arena_string(arena, bytes_text(password)),
+                        .text = arena_print(arena, "set the password of user %s", name)});
+    else if (state == PASSWORD_FAILS && apply->view.chart)
+        lines_add(arena, &apply->kept,
+                  arena_print(arena,
+                              "user %s cannot log in with the password in its Secret. To set that "
+                              "password, upgrade with authentication.setPasswords=true",
+                              name));
+    else if (state == PASSWORD_FAILS)
+        lines_add(arena, &apply->kept,
+                  arena_print(arena,
+                              "user %s cannot log in with %s. If that file is out of date, update "
+                              "it; otherwise --set-passwords sets this password",
+                              name, path));
+    else if (state == PASSWORD_NONE)
+        lines_add(arena, &apply->notes,
+                  arena_print(arena, "user %s has no password, and logs in only with a certificate",
+                              name));
+    else if (state == PASSWORD_UNREADABLE)
+        lines_add(arena, &apply->unchecked,
+                  arena_print(arena, "the password of user %s, because %s is missing or invalid",
+                              name, path));
+    text_cut(&apply->why, 0);
+}
+
+/* Nobody but root can log in before authentication is enabled. The hook has outdated Secrets. */
+static enum round plan_passwords(struct apply *apply, const struct existing *existing)
+{
+    bool exists[DESCRIPTION_USERS_MAX + 1] = {false};
+    size_t untried = 0;
+    size_t count = 0;
+    if (!apply->auth_enabled || apply->hook)
+        return ROUND_OK;
+    for (; passwords_user(apply, count) != NULL; count++)
+        exists[count] = has_name(existing->users, passwords_user(apply, count));
+    passwords_try(apply, exists);
+    if (apply->view.chart && passwords_hash_is_stale(apply))
+        lines_add(&apply->round, &apply->kept,
+                  "root's hash in its Secret belongs to another password, which a restore would "
+                  "bring back; see \"Change a password\" in doc/operations/kubernetes.md");
+    size_t unchecked = apply->unchecked.count;
+    for (size_t i = 0; i < count; i++) {
+        untried += exists[i] && apply->passwords[i] == PASSWORD_UNTRIED;
+        if (exists[i])
+            plan_password(apply, passwords_user(apply, i), apply->passwords[i]);
+    }
+    if (untried > 0 && apply->set_passwords) {
+        text_add(&apply->why, "the members to check the users' passwords");
+        return ROUND_WAIT;
+    }
+    if (untried > 0)
+        lines_add(&apply->round, &apply->unchecked,
+                  arena_print(&apply->round,
+                              "%zu of %zu passwords, for lack of time; --set-passwords --dry-run "
+                              "tries them all",
+                              untried, count));
+    apply->checked |= apply->unchecked.count == unchecked ? CHECK_PASSWORDS : 0;
+    return ROUND_OK;
+}
+
+/* A login that works although authentication is disabled was checked against the members' hash
+ * file, so that password is root's current one. A restored backup may hold another, which would
+ * lock root out once authentication is enabled. */
+static enum round plan_root(struct apply *apply, const struct existing *existing)
+{
+    static const char set_password[] = "give user root the password that the members were given";
+    if (link_is_limited(apply) && has_name(existing->users, "root") &&
+        !lines_have(&apply->made, set_password))
+        plan(apply, (struct access_change){ACCESS_SET_PASSWORD, "root", apply->root_password,
+                                           .text = set_password});
+    enum round round = plan_user(apply, existing, "root", NULL);
+    if (!apply->auth_enabled)
+        plan(apply, (struct access_change){ACCESS_ENABLE, "", .text = "enable authentication"});
+    return round;
+}
+
+static void note_unlisted(struct apply *apply, const struct existing *existing)
+{
+    const struct description *description = &apply->description;
+    for (size_t i = 0; i < existing->users->n_roles; i++) {
+        const char *name = existing->users->roles[i];
+        bool listed = strcmp(name, "root") == 0 || lists_user(description, name) ||
+                      (description->archive.text != NULL && strcmp(name, ARCHIVER_NAME) == 0);
+        if (!listed)
+            lines_add(&apply->round, &apply->kept,
+                      arena_print(&apply->round,
+                                  "user %s is not listed, and keeps its access; to remove it: "
+                                  "synod user delete %s",
+                                  name, name));
+    }
+}
+
+enum round access_plan(struct apply *apply, bool exists)
+{
+    const struct description *description = &apply->description;
+    struct existing existing = {&no_names, &no_names};
+    if (!description->authentication) {
+        if (apply->auth_enabled)
+            lines_add(&apply->round, &apply->kept,
+                      "authentication is enabled; to disable it: synod auth disable");
+        return ROUND_OK;
+    }
+    if (exists && ((existing.users = ask_names(apply, AUTH "UserList", "")) == NULL ||
+                   (existing.roles = ask_names(apply, AUTH "RoleList", "")) == NULL))
+        return link_failure(apply, "list its users");
+    enum round round = plan_root(apply, &existing);
+    for (size_t i = 0; round == ROUND_OK && i < description->users_count; i++)
+        round = plan_role(apply, &existing, &description->users[i]);
+    for (size_t i = 0; round == ROUND_OK && i < description->users_count; i++)
+        round = plan_user(apply, &existing, description->users[i].name, &description->users[i]);
+    if (round == ROUND_OK && description->archive.text != NULL)
+        round = plan_user(apply, &existing, ARCHIVER_NAME, NULL);
+    if (round == ROUND_OK && exists)
+        round = plan_passwords(apply, &existing);
+    if (!apply->hook) /* its description may omit the users */
+        note_unlisted(apply, &existing);
+    return round;
+}
+
+/* --- Making the changes ----------------------------------------------------------------------- */
+
+static enum round carry_out(struct apply *apply, const struct access_change *change)
+{
+    static const char *const paths[] = {
+        [ACCESS_ADD_USER] = AUTH "UserAdd",
+        [ACCESS_SET_PASSWORD] = AUTH "UserChangePassword",
+        [ACCESS_GRANT_ROLE] = AUTH "UserGrantRole",
+        [ACCESS_ADD_ROLE] = AUTH "RoleAdd",
+        [ACCESS_GRANT] = AUTH "RoleGrantPermission",
+        [ACCESS_REVOKE] = AUTH "RoleRevokePermission",
+        [ACCESS_ENABLE] = AUTH "AuthEnable",
+    };
+    const struct rpc_method method = {
+        paths[change->verb], &etcdserverpb__auth_enable_response__descriptor, "synod apply"};
+    /* On the wire, all other requests are up to two strings. */
+    Etcdserverpb__AuthUserGrantRoleRequest names = ETCDSERVERPB__AUTH_USER_GRANT_ROLE_REQUEST__INIT;
+    Etcdserverpb__AuthRoleGrantPermissionRequest grant =
+        ETCDSERVERPB__AUTH_ROLE_GRANT_PERMISSION_REQUEST__INIT;
+    Etcdserverpb__AuthRoleRevokePermissionRequest revoke =
+        ETCDSERVERPB__AUTH_ROLE_REVOKE_PERMISSION_REQUEST__INIT;
+    Authpb__Permission permission = AUTHPB__PERMISSION__INIT;
+    names.user = grant.name = revoke.role = writable(change->name);
+    names.role = writable(change->value != NULL ? change->value : "");
+    permission.key = revoke.key = pb_bytes(change->key);
+    permission.range_end = revoke.range_end = pb_bytes(change->end);
+    permission.permtype = change->type;
+    grant.perm = &permission;
+    return link_change(apply, &method,
+                       change->verb == ACCESS_GRANT    ? &grant.base
+                       : change->verb == ACCESS_REVOKE ? &revoke.base
+                                                       : &names.base,
+                       change->text);
+}
+
+static void note_made(struct apply *apply, const struct access_change *change)
+{
+    bool sets = change->verb == ACCESS_ADD_USER || change->verb == ACCESS_SET_PASSWORD;
+    for (size_t i = 0; sets && passwords_user(apply, i) != NULL; i++) {
+        if (strcmp(passwords_user(apply, i), change->name) == 0)
+            apply->passwords[i] = PASSWORD_WORKS;
+    }
+    apply->archiver_enabled |= strcmp(change->name, ARCHIVER_NAME) == 0;
+}
+
+enum round access_change(struct apply *apply)
+{
+    for (size_t i = 0; i < apply->changes_count; i++) {
+        enum round round = carry_out(apply, &apply->changes[i]);
+        if (round != ROUND_PROGRESS)
+            return round;
+        note_made(apply, &apply->changes[i]);
+        if (apply->changes[i].verb == ACCESS_ENABLE) { /* that ends the login */
+            link_close(apply);
+            break;
+        }
+    }
+    return apply->changes_count > 0 ? ROUND_PROGRESS : ROUND_OK;
+}

@@ -1,0 +1,186 @@
+/* DIR/bootstrapped. Lines are only appended, so concurrent runs cannot lose one.
+ *
+ *     requested URL URL URL     a bootstrap of these hosts may have begun; only they may repeat it
+ *     cluster ID                the cluster has had a quorum; no bootstrap is permitted again
+ *     member URL                this host has been a listed member
+ *     stamp HEX                 this directory has had these settings
+ *     applied NUMBER HASH       it knows the record of applied descriptions up to this entry
+ *     archiver HOST             the archiver was installed there
+ *     restore REVISION          a restore has begun, which starts at this revision
+ *     restoring REVISION        it may have replaced a host's data
+ *     restored REVISION         it has replaced the data of all hosts, or was given up
+ *
+ * A file that cannot be read or understood forbids a bootstrap too. The order of the other lines
+ * does not matter, so both sides of a merge count, even between conflict markers. */
+#include "deploy/apply/apply.h"
+
+#include "base/unicode.h"
+#include "cli/backup/backup.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <unistd.h>
+
+#define LINE_SIZE (MEMBERS_MAX * PLAN_URL_SIZE + 16)
+
+static int compare_texts(const void *a, const void *b)
+{
+    return strcmp(*(const char *const *)a, *(const char *const *)b);
+}
+
+static void request_line(const struct description *description, char ret_line[LINE_SIZE])
+{
+    const char *urls[MEMBERS_MAX];
+    struct text line = text_of(ret_line, LINE_SIZE);
+    for (size_t i = 0; i < description->members_count; i++)
+        urls[i] = description->members[i].peer_url;
+    qsort(urls, description->members_count, sizeof *urls, compare_texts);
+    text_add(&line, "requested");
+    for (size_t i = 0; i < description->members_count; i++)
+        text_print(&line, " %s", urls[i]);
+}
+
+/* Without its line end, and without the byte order mark that an editor may have added. */
+static const char *next_line(FILE *file, char buffer[LINE_SIZE])
+{
+    if (file == NULL || fgets(buffer, LINE_SIZE, file) == NULL)
+        return NULL;
+    buffer[strcspn(buffer, "\r\n")] = '\0';
+    return buffer + strlen(buffer) - bom_skip(bytes_text(buffer)).size;
+}
+
+enum record_state record_read(const struct apply *apply, uint64_t *ret_cluster_id)
+{
+    char own[LINE_SIZE];
+    char buffer[LINE_SIZE];
+    enum record_state state = RECORD_NONE;
+    FILE *file = fopen(apply->record_path, "re");
+    *ret_cluster_id = 0;
+    if (file == NULL)
+        return errno == ENOENT ? RECORD_NONE : RECORD_CLUSTER;
+    request_line(&apply->description, own);
+    for (const char *line; (line = next_line(file, buffer)) != NULL;) {
+        if (strncmp(line, "cluster ", 8) == 0)
+            *ret_cluster_id = strtoull(line + 8, NULL, 16);
+        if (strncmp(line, "requested ", 10) != 0)
+            state = RECORD_CLUSTER;
+        else if (state == RECORD_NONE) /* of two concurrent requests, the first counts */
+            state = strcmp(line, own) == 0 ? RECORD_REQUESTED : RECORD_REQUESTED_OTHER;
+    }
+    if (ferror(file))
+        state = RECORD_CLUSTER;
+    fclose(file);
+    return state;
+}
+
+/* An editor may have removed the last line end. */
+static bool append(struct apply *apply, const char *text)
+{
+    char last = '\n';
+    int file = open(apply->record_path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
+    bool open_line =
+        file >= 0 && lseek(file, -1, SEEK_END) >= 0 && read(file, &last, 1) == 1 && last != '\n';
+    const char *line = arena_print(&apply->round, "%s%s\n", open_line ? "\n" : "", text);
+    errno = file < 0 ? errno : ENOSPC; /* a short write sets none */
+    bool written = file >= 0 && write(file, line, strlen(line)) == (ssize_t)strlen(line) &&
+                   fsync(file) == 0 && sync_parent(apply->record_path);
+    if (!written)
+        text_print(&apply->why,
+                   "cannot write %s: %s.\nThat file prevents a second bootstrap, and the return of "
+                   "removed members. Make it and its directory writable.",
+                   apply->record_path, strerror(errno));
+    if (file >= 0)
+        close(file);
+    return written;
+}
+
+bool record_request(struct apply *apply)
+{
+    char line[LINE_SIZE];
+    request_line(&apply->description, line);
+    return append(apply, line);
+}
+
+bool record_cluster(struct apply *apply)
+{
+    return append(apply, arena_print(&apply->round, "cluster %" PRIx64, apply->cluster_id));
+}
+
+bool record_append(struct apply *apply, const char *kind, const char *value)
+{
+    return append(apply, arena_print(&apply->round, "%s %s", kind, value));
+}
+
+struct lines record_lines(struct apply *apply, const char *kind)
+{
+    char buffer[LINE_SIZE];
+    struct lines values = {0};
+    size_t size = strlen(kind);
+    FILE *file = fopen(apply->record_path, "re");
+    for (const char *line; (line = next_line(file, buffer)) != NULL;) {
+        if (strncmp(line, kind, size) == 0 && line[size] == ' ')
+            lines_add(&apply->arena, &values, line + size + 1);
+    }
+    if (file != NULL)
+        fclose(file);
+    return values;
+}
+
+bool record_stamp(struct apply *apply)
+{
+    const char *stamp = description_stamp(&apply->description, &apply->round);
+    struct lines stamps = record_lines(apply, "stamp");
+    return stamp[0] == '\0' || lines_have(&stamps, stamp) ||
+           record_lines(apply, "cluster").count == 0 || record_append(apply, "stamp", stamp);
+}
+
+static bool has_word(const struct lines *lines, const char *word)
+{
+    for (size_t i = 0; i < lines->count; i++) {
+        for (struct bytes rest = bytes_text(lines->of[i]); rest.size > 0;) {
+            struct bytes next = bytes_cut(&rest, ' ');
+            if (next.size == strlen(word) &&
+                strncasecmp((const char *)next.data, word, next.size) == 0)
+                return true;
+        }
+    }
+    return false;
+}
+
+bool record_members(struct apply *apply)
+{
+    struct lines members = record_lines(apply, "member");
+    bool good = true;
+    for (size_t i = 0; good && i < apply->view.members_count; i++) {
+        const char *url = apply->view.members[i].peer_url;
+        if (plan_host_of(&apply->view, &apply->view.members[i]) != NULL && !has_word(&members, url))
+            good = record_append(apply, "member", url);
+    }
+    return good;
+}
+
+bool record_lacks_member(struct apply *apply, const char *url)
+{
+    struct lines members = record_lines(apply, "member");
+    struct lines initial = record_lines(apply, "requested");
+    return members.count > 0 && !has_word(&members, url) && !has_word(&initial, url);
+}
+
+/* The request names the initial members, which may have no line of their own. */
+void record_recall(struct apply *apply)
+{
+    struct lines members = record_lines(apply, "member");
+    struct lines initial = record_lines(apply, "requested");
+    for (size_t i = 0; i < apply->view.hosts_count; i++) {
+        struct plan_host *host = &apply->view.hosts[i];
+        host->recorded = has_word(&members, host->peer_url) || has_word(&initial, host->peer_url);
+    }
+    if (record_lines(apply, "<<<<<<<").count > 0)
+        lines_add(&apply->round, &apply->notes,
+                  arena_print(&apply->round,
+                              "%s has a merge conflict. Keep the lines of both sides, and delete "
+                              "only the markers",
+                              apply->record_path));
+}

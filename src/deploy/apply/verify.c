@@ -1,0 +1,156 @@
+/* The checks after an install and after a restore (verify.h). */
+#include "deploy/apply/verify.h"
+
+#include "deploy/apply/remote.h"
+
+#define ANSWER_TRIES 20
+#define PAUSE_MS 500
+#define SPARE_WAIT_MS 10000 /* as in the script */
+#define PROBE_KEY "synod-apply-probe"
+
+/* --- An install ------------------------------------------------------------------------------- */
+
+bool verify_may_stop(struct apply *apply, size_t index)
+{
+    for (uint64_t deadline_ms = now_ms() + SPARE_WAIT_MS;; uv_sleep(PAUSE_MS)) {
+        text_cut(&apply->why, 0);
+        bool spare = hosts_can_spare(apply, index);
+        if (spare || now_ms() >= deadline_ms)
+            return spare;
+    }
+}
+
+/* The condition never holds. The transaction still needs space, and goes through the log. */
+static enum round try_write(struct apply *apply, size_t index)
+{
+    Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
+    Etcdserverpb__Compare never = ETCDSERVERPB__COMPARE__INIT;
+    Etcdserverpb__RequestOp operation = ETCDSERVERPB__REQUEST_OP__INIT;
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    uint8_t key[] = PROBE_KEY;
+    never.key = put.key = (ProtobufCBinaryData){sizeof key - 1, key};
+    never.result = ETCDSERVERPB__COMPARE__COMPARE_RESULT__LESS;
+    never.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__VERSION;
+    never.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_VERSION;
+    operation.request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT;
+    operation.request_put = &put;
+    txn.n_compare = txn.n_success = 1;
+    txn.compare = (Etcdserverpb__Compare *[]){&never};
+    txn.success = (Etcdserverpb__RequestOp *[]){&operation};
+    text_cut(&apply->why, 0);
+    link_close(apply); /* a restart has ended the connection, and may have ended the login */
+    enum round round = link_open(apply, index);
+    if (round != ROUND_OK || link_call(apply, &rpc_txn, &txn.base) != NULL)
+        return round;
+    return link_failure(apply, "take a write");
+}
+
+bool verify_takes_writes(struct apply *apply, size_t index)
+{
+    bool sent = apply->sent;
+    enum round round = apply->has_quorum && apply->usable[index] ? ROUND_WAIT : ROUND_FAILED;
+    for (int tries = 0; round == ROUND_WAIT && tries < 2;
+         tries++) /* the first may meet an election */
+        round = try_write(apply, index);
+    apply->sent = sent;
+    text_cut(&apply->why, 0);
+    return round == ROUND_OK;
+}
+
+/* New settings can hide a member from all clients. */
+static bool still_answers(struct apply *apply, size_t index)
+{
+    const struct described_member *described = &apply->description.members[index];
+    for (int tries = 0; tries < ANSWER_TRIES; tries++) {
+        if (hosts_answers(apply, index))
+            return true;
+        uv_sleep(PAUSE_MS);
+    }
+    return text_fail(&apply->why,
+                     "%s no longer answers at %s, so no further host was changed.\nCheck the "
+                     "network, and the client URLs and TLS settings in " DESCRIPTION_FILE
+                     ". Then run this command again.",
+                     described->name, described->client_url);
+}
+
+static bool still_takes_writes(struct apply *apply, size_t index)
+{
+    uint64_t deadline_ms = now_ms() + apply->timeout_ms;
+    enum round round = try_write(apply, index);
+    while (round == ROUND_WAIT && now_ms() < deadline_ms) {
+        uv_sleep(PAUSE_MS);
+        round = try_write(apply, index);
+    }
+    if (round == ROUND_OK)
+        return true;
+    const char *cause = arena_print(&apply->round, "%s", apply->why.data);
+    bool full = apply->session.rpc.status.error == ERROR_NO_SPACE;
+    text_cut(&apply->why, 0);
+    return text_fail(&apply->why,
+                     "%s took writes before its install, but no longer does, so no further host "
+                     "was changed.\n%s%s\n%s",
+                     apply->description.members[index].name,
+                     round == ROUND_WAIT ? "timed out waiting for " : "", cause,
+                     full ? "Check quota-backend-bytes in " DESCRIPTION_FILE ", and run this "
+                            "command again. If `synod alarm list` then shows NOSPACE, run `synod "
+                            "alarm disarm`."
+                          : "Correct " DESCRIPTION_FILE ", or repair what `synod status` shows. "
+                            "Then run this command again.");
+}
+
+bool verify_install(struct apply *apply, size_t index, bool took_writes)
+{
+    return (apply->view.hosts[index].state != HOST_MEMBER || still_answers(apply, index)) &&
+           (!took_writes || still_takes_writes(apply, index));
+}
+
+void verify_has_space(struct apply *apply)
+{
+    if (!verify_takes_writes(apply, apply->link_index) &&
+        apply->session.rpc.status.error == ERROR_NO_SPACE)
+        lines_add(&apply->round, &apply->kept,
+                  "the cluster refuses writes, because it is or was over its quota; `synod status` "
+                  "shows what to do");
+}
+
+/* --- A restore -------------------------------------------------------------------------------- */
+
+static enum round check_revision(struct apply *apply, size_t index, int64_t planned)
+{
+    Etcdserverpb__StatusRequest empty = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    text_cut(&apply->why, 0);
+    enum round round = link_open(apply, index);
+    if (round != ROUND_OK)
+        return round;
+    const Etcdserverpb__StatusResponse *status = link_call(apply, &rpc_status, &empty.base);
+    if (status == NULL)
+        return link_failure(apply, "report its revision");
+    int64_t revision = status->header != NULL ? status->header->revision : 0;
+    if (revision >= planned)
+        return ROUND_OK;
+    text_print(&apply->why,
+               "%s has revision %" PRId64 " instead of at least %" PRId64 ", so it does not serve "
+               "the restored data.\nOn its host, `systemctl cat synod` and /etc/default/synod show "
+               "which data directory it uses. Correct that, and run this command again.",
+               apply->description.members[index].name, revision, planned);
+    return ROUND_FAILED;
+}
+
+enum exit_code verify_restore(struct apply *apply, int64_t revision)
+{
+    uint64_t deadline_ms = now_ms() + apply->timeout_ms;
+    remote_say(apply, "Waiting for the members to report revision %" PRId64, revision);
+    for (size_t i = 0; i < apply->description.members_count;) {
+        arena_reset(&apply->round);
+        enum round round =
+            (apply->gone >> i & 1) != 0 ? ROUND_OK : check_revision(apply, i, revision);
+        if (round == ROUND_OK)
+            i++;
+        else if (round == ROUND_FAILED || now_ms() >= deadline_ms)
+            return rounds_fail(apply, round == ROUND_WAIT);
+        else
+            uv_sleep(PAUSE_MS);
+    }
+    remote_say(apply, "All members serve the restored data.");
+    return EXIT_CODE_OK;
+}

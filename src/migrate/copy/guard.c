@@ -1,0 +1,253 @@
+/* The rules that every copy obeys (guard.h), and their messages. */
+#include "migrate/copy/guard.h"
+
+#include "migrate/copy/record.h"
+
+#include <stdarg.h>
+#include <unistd.h>
+
+const struct rpc_method rpc_import_clients = {
+    "/synod.v1.Import/Clients", &synod__v1__import_clients_response__descriptor, NULL};
+
+#define OWN_SOURCE(sign)                                                                           \
+    "the source is a member of this cluster" sign ": give the address of the old servers, and "    \
+    "the new cluster's in --endpoints. If clients have already switched, do not import again"
+#define CONSUL_WAIT_MS 2000U /* for clients that connect for each request */
+#define OVERWRITE "To delete or overwrite it anyway, add --overwrite"
+
+static const char *entries(const struct import *import, uint64_t count)
+{
+    if (import->etcd || import->consul)
+        return count == 1 ? "key" : "keys";
+    return count == 1 ? "node" : "nodes";
+}
+
+void evidence_contradict(struct evidence *evidence, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    if (evidence->contradiction[0] == '\0')
+        (void)vsnprintf(evidence->contradiction, sizeof evidence->contradiction, format, arguments);
+    va_end(arguments);
+}
+
+/* --- The source ------------------------------------------------------------------------------- */
+
+static const char *own_source(const struct import *import, const struct evidence *evidence)
+{
+    if (options_flag(import->options, "dest-prefix") != NULL)
+        return "source and destination are the same cluster, so --prefix and --dest-prefix must "
+               "not overlap";
+    return evidence->same_id ? OWN_SOURCE(", with the same cluster ID and leases") : OWN_SOURCE("");
+}
+
+/* Completes "the source ...". NULL if nothing speaks against it. */
+static const char *why_replaced(const struct evidence *evidence)
+{
+    if (evidence->contradiction[0] != '\0')
+        return evidence->contradiction;
+    return evidence->held > 0 && evidence->confirmed == 0
+               ? "has none of the data that this cluster has"
+               : NULL;
+}
+
+void guard_source(struct import *import, const struct evidence *evidence)
+{
+    const char *why = why_replaced(evidence);
+    if (import->code != EXIT_CODE_OK || (!evidence->is_target && why == NULL))
+        return;
+    import->refused = true;
+    if (evidence->is_target)
+        import_fail(import, import->etcd ? EXIT_CODE_USAGE : EXIT_CODE_FAILED, "%s",
+                    own_source(import, evidence));
+    else
+        import_fail(import, EXIT_CODE_FAILED,
+                    "the source %s, so it was restored or replaced. The copy was kept, and may "
+                    "have changes that the source has lost: check where the source's address "
+                    "leads. If its data is right, copy it into a new, empty cluster",
+                    why);
+}
+
+/* --- The target's clients --------------------------------------------------------------------- */
+
+struct check_name
+guard_ask_members(struct session *session, const Synod__V1__ImportClientsRequest *request,
+                  void (*take)(void *owner, const Synod__V1__ImportClientsResponse *response),
+                  void *owner)
+{
+    struct roster roster;
+    (void)session_roster(session, &roster);
+    roster_settle(&roster);
+    roster_call(&roster, ROSTER_ALL, &rpc_import_clients, &request->base,
+                session->synod->timeout_ms);
+    struct check_name silent = {""};
+    if (roster.count == 0)
+        silent = check_name(bytes_text(session->endpoints[0].text));
+    for (size_t i = 0; i < roster.count; i++) {
+        const struct roster_member *member = &roster.members[i];
+        if (member->rpc->response != NULL)
+            take(owner, (const void *)member->rpc->response);
+        else if (member->reached || status_is_up(roster.document, member->id, false))
+            silent = check_name(bytes_text(member->name));
+    }
+    roster_close(&roster);
+    return silent;
+}
+
+struct use {
+    bool consul;
+    bool answered;
+    bool found;
+    uint64_t connections; /* that Consul's clients have ever opened */
+};
+
+static void take_use(void *owner, const Synod__V1__ImportClientsResponse *response)
+{
+    struct use *use = owner;
+    use->answered = true;
+    use->connections += response->consul_connections_total;
+    use->found |= use->consul ? response->consul_sessions + response->consul_connections > 0
+                              : response->has_zookeeper_clients;
+}
+
+/* Says in `text` why the data may be in use. Any member knows all ZooKeeper sessions. */
+static bool is_in_use(struct import *import, struct text *text)
+{
+    const Synod__V1__ImportClientsRequest request = SYNOD__V1__IMPORT_CLIENTS_REQUEST__INIT;
+    const char *protocol = import->consul ? "Consul" : "ZooKeeper";
+    struct use use = {.consul = import->consul};
+    struct check_name silent = guard_ask_members(import->session, &request, take_use, &use);
+    if (import->consul && !use.found) {
+        uint64_t before = use.connections;
+        use.connections = 0;
+        uv_sleep(CONSUL_WAIT_MS);
+        (void)guard_ask_members(import->session, &request, take_use, &use);
+        use.found |= use.connections > before;
+    }
+    if (use.found)
+        text_print(text, "this cluster has %s clients or sessions", protocol);
+    else if (silent.text[0] != '\0' && (import->consul || !use.answered))
+        text_print(text, "the member %s is unreachable, so it may have %s clients", silent.text,
+                   protocol);
+    return text->size > 0;
+}
+
+/* --- Repeating an import ---------------------------------------------------------------------- */
+
+static void report_unfinished(struct import *import)
+{
+    if (import->check.only && import->earlier.unfinished)
+        check_finding(import, import->earlier.resumes ? FINDING_PROBLEM : FINDING_WARNING,
+                      "unfinished",
+                      "an import into this cluster is running, or was interrupted: let it finish, "
+                      "or run it again%s",
+                      import->etcd ? ". Until then, the imported leases may not expire" : "");
+}
+
+static void refuse_filled(struct import *import)
+{
+    const char *after = import->earlier.finished ? ", and an import has finished" : "";
+    if (import->consul)
+        check_finding(
+            import, FINDING_PROBLEM, "not_empty",
+            "this cluster already has Consul keys%s%s: add --replace to make them equal "
+            "to the source's, which deletes those that the source lacks",
+            options_string(import->options, "prefix")[0] != '\0' ? " under the prefix" : "", after);
+    else
+        check_finding(import, FINDING_PROBLEM, "not_empty",
+                      "this cluster already has nodes at %s%s: add --check to compare them with "
+                      "the source's, or --replace to delete them first",
+                      (const char *)import->path.data, after);
+}
+
+struct changes {
+    char text[160];
+};
+
+static struct changes changes_of_clients(const struct import *import,
+                                         const struct evidence *evidence)
+{
+    struct changes changes = {"clients may have deleted data since the last import"};
+    if (evidence->newer > 0)
+        (void)snprintf(changes.text, sizeof changes.text,
+                       "clients%s have changed the data since the last import (%" PRIu64
+                       " newer %s)",
+                       import->earlier.unmarked ? " or the source" : "", evidence->newer,
+                       entries(import, evidence->newer));
+    return changes;
+}
+
+/* A rehearsal, or --overwrite. */
+static void announce_loss(struct import *import, const struct evidence *evidence, const char *why)
+{
+    if (why != NULL)
+        check_finding(import, FINDING_WARNING, "source_replaced",
+                      "the source %s. The earlier copy of %" PRIu64 " %s will be replaced", why,
+                      evidence->held, entries(import, evidence->held));
+    if (evidence->changed)
+        check_finding(import, FINDING_WARNING, "newer_data",
+                      "%s. This run deletes or overwrites what is newer",
+                      changes_of_clients(import, evidence).text);
+    if (import->check.problems == 0 && isatty(STDIN_FILENO) == 1 &&
+        !options_bool(import->options, "overwrite"))
+        import_confirm(import, "nothing was written");
+}
+
+static void check_loss(struct import *import, const struct evidence *evidence)
+{
+    char reason[512];
+    struct text use = text_of(reason, sizeof reason);
+    const char *why = why_replaced(evidence);
+    bool guarded = !options_bool(import->options, "overwrite");
+    if (why == NULL && !evidence->changed)
+        return;
+    if (guarded && why != NULL)
+        check_finding(import, FINDING_PROBLEM, "source_replaced",
+                      "the source %s, so it was restored or replaced. This cluster may have the "
+                      "only copy of that data: check where the source's address leads. " OVERWRITE,
+                      why);
+    else if (guarded && is_in_use(import, &use))
+        check_finding(import, FINDING_PROBLEM, "in_use",
+                      "%s, and %s. If clients have switched over, do not import again. " OVERWRITE,
+                      changes_of_clients(import, evidence).text, reason);
+    else if (guarded && evidence->filled && !import->earlier.unmarked &&
+             !options_bool(import->options, "replace"))
+        check_finding(import, FINDING_PROBLEM, "newer_data", "%s. To undo that, add --replace",
+                      changes_of_clients(import, evidence).text);
+    else
+        announce_loss(import, evidence, why);
+}
+
+void guard_start(struct import *import, const struct evidence *evidence)
+{
+    bool repeats = import->earlier.own ||
+                   (evidence->filled && (import->earlier.finished || import->earlier.unfinished));
+    if (import->code != EXIT_CODE_OK)
+        return;
+    report_unfinished(import);
+    if (evidence->is_target)
+        check_finding(import, FINDING_PROBLEM, "same_cluster", "%s", own_source(import, evidence));
+    else if (import->check.only && repeats && why_replaced(evidence) != NULL)
+        check_finding(
+            import, FINDING_PROBLEM, "source_replaced",
+            "the source %s, so it was restored or replaced: check where its address leads",
+            why_replaced(evidence));
+    else if (!import->check.only && evidence->filled && !import->replaces)
+        refuse_filled(import);
+    else if (!import->check.only && repeats)
+        check_loss(import, evidence);
+}
+
+/* A run holds every lease until its switch, and then ends those that the source lacks. While it
+ * follows, clients can grant more. */
+void guard_leases(struct import *import)
+{
+    report_unfinished(import);
+    if (!import->check.only && !options_bool(import->options, "resume") &&
+        import->earlier.finished && !import->earlier.unfinished &&
+        (!options_bool(import->options, "once") || record_finds_leases(import)))
+        check_finding(
+            import, FINDING_PROBLEM, "finished",
+            "an import into this cluster has already finished, and another would "
+            "change the TTLs of its leases. If no client uses this cluster yet, add --resume");
+}

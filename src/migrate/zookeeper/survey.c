@@ -1,0 +1,293 @@
+/* The checks and the comparison of a ZooKeeper import (survey.h). */
+#include "migrate/zookeeper/survey.h"
+#include "migrate/copy/record.h"
+
+#define NODE_BYTES_MIN 10u /* that the cluster stores for a node besides its data */
+
+static const struct rpc_method rpc_read_nodes = {"/synod.v1.Tree/ReadNodes",
+                                                 &synod__v1__read_nodes_response__descriptor, NULL};
+
+/* The nodes that one finding is about. */
+struct tally {
+    uint64_t count;
+    struct check_name first;
+};
+
+/* What is compared of a node. */
+struct summary {
+    struct znode_stat stat;
+    uint64_t data_hash;
+    uint64_t acl_hash;
+    uint32_t mode;
+    uint64_t ttl_ms;
+};
+
+struct survey {
+    struct import *import;
+    const struct survey_source *source;
+    uint64_t packet_bytes_max; /* of the cluster's ZooKeeper clients; 0: unknown */
+    bool skips_acls;           /* the cluster does */
+
+    uint64_t bytes;
+    uint64_t largest_bytes;
+    struct znode_key largest;
+    struct tally unreadable, beyond_limits, beyond_packet, ephemeral;
+    struct tally restricted, sasl, x509, unknown_scheme;
+
+    struct arena arena; /* holds the paths of the batch: */
+    ProtobufCBinaryData paths[SURVEY_BATCH_MAX];
+    struct summary summaries[SURVEY_BATCH_MAX];
+    size_t count;
+};
+
+static void tally_if(struct tally *tally, bool applies, struct bytes path)
+{
+    if (applies && tally->count++ == 0)
+        tally->first = check_name(path);
+}
+
+const Synod__V1__ReadNodesResponse *survey_read_nodes(struct import *import,
+                                                      const Synod__V1__ReadNodesRequest *request)
+{
+    if (import->code != EXIT_CODE_OK)
+        return NULL;
+    enum exit_code code = session_try(import->session, &rpc_read_nodes, &request->base);
+    session_explain(import->session, &rpc_read_nodes, code);
+    import_note(import, import->session, code);
+    return session_response(import->session);
+}
+
+/* --- Comparing -------------------------------------------------------------------------------- */
+
+static uint64_t hash_entry(uint64_t hash, uint32_t rights, struct bytes scheme, struct bytes id)
+{
+    return hash_bytes(hash_bytes(hash_bytes(hash, bytes_of(&rights, sizeof rights)), scheme), id);
+}
+
+/* NULL if they are equal. cversion and pzxid are left out, because they change when an ephemeral
+ * child expires. */
+static const char *difference(const struct survey *s, const struct summary *theirs,
+                              const Synod__V1__TreeNode *ours)
+{
+    const struct znode_stat *stat = &theirs->stat;
+    uint64_t acl_hash = 0;
+    if (ours->gone)
+        return theirs->mode == ZNODE_PERSISTENT ? "is missing in this cluster"
+                                                : "is missing in this cluster, or has expired";
+    if (is_quota_usage(bytes_pb(ours->path)))
+        return NULL;
+    if (hash_bytes(ours->null_data != 0, bytes_pb(ours->data)) != theirs->data_hash)
+        return "has different data";
+    for (size_t i = 0; i < ours->n_acl; i++)
+        acl_hash = hash_entry(acl_hash, ours->acl[i]->rights, bytes_pb(ours->acl[i]->scheme),
+                              bytes_pb(ours->acl[i]->id));
+    if (acl_hash != theirs->acl_hash)
+        return "has a different ACL";
+    if ((s->source->files || ours->mode == ZNODE_EPHEMERAL) &&
+        (ours->mode != theirs->mode ||
+         (ours->mode == ZNODE_TTL && ours->ttl_ms != theirs->ttl_ms) ||
+         (ours->mode == ZNODE_EPHEMERAL && ours->owner != stat->owner)))
+        return "has a different type, TTL or owner";
+    if (ours->version != stat->version || ours->aversion != stat->aversion ||
+        ours->czxid != stat->czxid || ours->mzxid != stat->mzxid || ours->ctime != stat->ctime ||
+        ours->mtime != stat->mtime)
+        return "has a different version, zxid or time";
+    if (((uint32_t)ours->cversion + ours->children) / 2 !=
+        ((uint32_t)stat->cversion + stat->children) / 2)
+        return "has a different sequence counter";
+    return NULL;
+}
+
+static void compare_batch(struct survey *s)
+{
+    for (size_t done = 0; done < s->count;) {
+        Synod__V1__ReadNodesRequest request = SYNOD__V1__READ_NODES_REQUEST__INIT;
+        request.paths = s->paths + done;
+        request.n_paths = s->count - done;
+        const Synod__V1__ReadNodesResponse *page = survey_read_nodes(s->import, &request);
+        if (page == NULL)
+            break;
+        for (size_t i = 0; i < page->n_nodes && done < s->count; i++, done++) {
+            const char *how = difference(s, &s->summaries[done], page->nodes[i]);
+            if (how != NULL)
+                check_difference(s->import, bytes_pb(s->paths[done]), how);
+            check_compared(s->import);
+        }
+    }
+    s->count = 0;
+    arena_reset(&s->arena);
+}
+
+static void compare_node(struct survey *s, const struct znode_op *op)
+{
+    struct summary summary = {.stat = *op->stat,
+                              .data_hash = hash_bytes(op->null, op->data),
+                              .mode = op->mode,
+                              .ttl_ms = op->ttl_ms};
+    for (uint32_t i = 0; i < op->acl_count; i++)
+        summary.acl_hash = hash_entry(summary.acl_hash, op->acl[i].rights, op->acl[i].who.scheme,
+                                      op->acl[i].who.id);
+    s->paths[s->count] = pb_bytes(arena_copy(&s->arena, op->path));
+    s->summaries[s->count++] = summary;
+    if (s->count == SURVEY_BATCH_MAX)
+        compare_batch(s);
+}
+
+/* --- Checking --------------------------------------------------------------------------------- */
+
+static void check_acl(struct survey *s, const struct znode_op *op)
+{
+    const uint32_t data_rights = ZNODE_MAY_READ | ZNODE_MAY_WRITE;
+    uint32_t open = 0;
+    size_t bytes = 0;
+    bool sasl = false;
+    bool x509 = false;
+    bool unknown = false;
+    for (uint32_t i = 0; i < op->acl_count; i++) {
+        struct bytes scheme = op->acl[i].who.scheme;
+        bytes += scheme.size + op->acl[i].who.id.size + 3;
+        if (bytes_is(scheme, "world"))
+            open |= op->acl[i].rights;
+        else if (bytes_is(scheme, "sasl"))
+            sasl = true;
+        else if (bytes_is(scheme, "x509"))
+            x509 = true;
+        else
+            unknown |= !bytes_is(scheme, "digest") && !bytes_is(scheme, "ip");
+    }
+    tally_if(&s->restricted, (open & data_rights) != data_rights, op->path);
+    tally_if(&s->sasl, sasl, op->path);
+    tally_if(&s->x509, x509, op->path);
+    tally_if(&s->unknown_scheme, unknown, op->path);
+    tally_if(&s->beyond_limits,
+             !znode_path_valid(op->path) || op->acl_count > ZNODE_ACL_MAX ||
+                 bytes > ZNODE_ACL_BYTES_MAX,
+             op->path);
+}
+
+void survey_node(struct survey *s, const struct znode_op *op)
+{
+    struct import *import = s->import;
+    uint64_t request_bytes = import_node_bytes(op);
+    import->read++;
+    if (op->mode == ZNODE_EPHEMERAL && !s->source->sessions) {
+        tally_if(&s->ephemeral, true, op->path);
+        return;
+    }
+    check_acl(s, op);
+    tally_if(&s->beyond_packet, s->packet_bytes_max > 0 && op->data.size > s->packet_bytes_max,
+             op->path);
+    s->bytes += op->data.size + NODE_BYTES_MIN;
+    if (request_bytes > s->largest_bytes) {
+        s->largest_bytes = request_bytes;
+        s->largest.size = 0;
+        (void)znode_key_add(&s->largest, op->path);
+    }
+    if (import->check.compares)
+        compare_node(s, op);
+    else
+        import_progress(import);
+}
+
+void survey_unreadable(struct survey *s, struct bytes path)
+{
+    tally_if(&s->unreadable, true, path);
+}
+
+static void report(const struct survey *s, const struct tally *tally, enum finding_level level,
+                   const char *kind, const char *what, const char *remedy)
+{
+    if (tally->count > 0)
+        check_finding(s->import, level, kind, "%s (%" PRIu64 " node%s, such as %s): %s", what,
+                      tally->count, tally->count == 1 ? "" : "s", tally->first.text, remedy);
+}
+
+/* Whether the members offer SASL or TLS is not asked: an import from files often runs before their
+ * ZooKeeper ports have the final settings. */
+static void report_access(const struct survey *s)
+{
+    struct import *import = s->import;
+    report(s, &s->unknown_scheme, import->check.compares ? FINDING_WARNING : FINDING_RISK,
+           "acl_scheme", "ACLs use a custom scheme, whose clients lose their access",
+           "change these ACLs to digest, ip, sasl or x509 at the source");
+    report(s, &s->sasl, FINDING_WARNING, "acl_sasl", "ACLs name SASL users",
+           "they keep their access only if the members run with --zoo-cfg and ZooKeeper's JAAS "
+           "file");
+    report(s, &s->x509, FINDING_WARNING, "acl_x509", "ACLs name certificates",
+           "they keep their access only if the members have a zks:// address, and their CA in "
+           "--trusted-ca-file");
+    if (s->skips_acls)
+        report(s, &s->restricted, FINDING_WARNING, "acl_skipped",
+               "this cluster runs with skipACL, so every client bypasses the ACLs",
+               "remove that setting, unless the source has it too");
+    if (check_target_authenticates(import))
+        check_finding(import, FINDING_WARNING, "authentication",
+                      "this cluster has authentication enabled, so a ZooKeeper client is refused "
+                      "unless it logs in, by its certificate or with `addauth synod "
+                      "USER:PASSWORD`: give each one a user with permission for its paths, or run "
+                      "`synod auth disable`");
+    else if (!import->session->endpoints[0].url.local) /* a socket does not imply an open port */
+        report(s, &s->restricted, FINDING_WARNING, "authentication",
+               "authentication is disabled, so clients of this cluster's etcd port can bypass the "
+               "ACLs",
+               "block their access to that port, or enable authentication");
+}
+
+static void report_all(const struct survey *s)
+{
+    struct import *import = s->import;
+    char limits[128];
+    snprintf(limits, sizeof limits,
+             "the limits are %u bytes per path, and %u entries or %u bytes per ACL", ZNODE_PATH_MAX,
+             ZNODE_ACL_MAX, (unsigned)ZNODE_ACL_BYTES_MAX);
+    report(s, &s->unreadable, FINDING_PROBLEM, "unreadable",
+           "no permission to read a node and its ACL",
+           "set --digest to the super user or to a user with READ and ADMIN, or import the "
+           "source's files");
+    report(s, &s->beyond_limits, FINDING_PROBLEM, "node_limit", limits,
+           "change these nodes at the source");
+    check_fits(import, import->check.compares ? 0 : s->bytes, s->largest_bytes,
+               bytes_of(s->largest.data, s->largest.size));
+    report(s, &s->beyond_packet, FINDING_WARNING, "value_size",
+           "some data is larger than this cluster lets a ZooKeeper client write",
+           "raise --zookeeper-max-packet-bytes, up to 3145728");
+    report_access(s);
+    report(s, &s->ephemeral, FINDING_WARNING, "ephemeral", "ephemeral nodes are not copied",
+           "stop their owners before the switch, or import the source's files with a --grace "
+           "above 0");
+    if (!s->source->files && import->check.only && !import->check.compares)
+        check_finding(import, FINDING_WARNING, "node_types",
+                      "a running ZooKeeper does not show which nodes are containers or have a TTL, "
+                      "so any such nodes become persistent: to keep their type, import the "
+                      "source's files");
+}
+
+bool survey_tree(struct import *import, const struct survey_source *source)
+{
+    const Synod__V1__ReadNodesRequest nothing = SYNOD__V1__READ_NODES_REQUEST__INIT;
+    struct survey s = {.import = import, .source = source};
+    struct evidence evidence = {.filled = import_locate(import)};
+    import->check.compares = evidence.filled && import->check.only;
+    record_load(import);
+    const Synod__V1__ReadNodesResponse *settings = survey_read_nodes(import, &nothing);
+    if (settings == NULL)
+        return false;
+    s.packet_bytes_max = settings->packet_bytes_max;
+    s.skips_acls = settings->skips_acls;
+    arena_init(&s.arena, cli_mem());
+    import->state = "checking";
+    source->walk(source->owner, &s);
+    compare_batch(&s);
+    bool audits = import->check.compares || (evidence.filled && import->replaces);
+    if (source->identify != NULL)
+        source->identify(source->owner, &evidence, audits);
+    else if (audits)
+        survey_audit(import, source, &evidence);
+    report_all(&s);
+    arena_release(&s.arena);
+    guard_start(import, &evidence);
+    import->state = "copying";
+    if (check_conclude(import))
+        record_before_write(import);
+    return import->recorded && import->code == EXIT_CODE_OK;
+}
