@@ -160,6 +160,7 @@ if(SYNOD_FUZZ)
     target_link_libraries(service_compression_fuzz PRIVATE synod_compress)
     target_link_libraries(backup_database_fuzz PRIVATE synod_front_synod)
     target_link_libraries(migrate_sources_fuzz PRIVATE synod_backup)
+    target_link_libraries(migrate_zookeeper_source_fuzz PRIVATE synod_cli) # for the flags
     target_link_libraries(replica_catchup_fuzz PRIVATE synod_plan)
     target_sources(front_etcd_grpc_fuzz PRIVATE unit/journal/support_disk.c)
     # The target replaces these functions with its own, named __wrap_FUNCTION.
@@ -169,7 +170,7 @@ if(SYNOD_FUZZ)
     endfunction()
     fuzz_wraps(archive_s3_fuzz http_client_send http_client_close)
     fuzz_wraps(agent_relay_fuzz http_client_send check_start agent_now uv_queue_work)
-    fuzz_wraps(archive_replay_fuzz SHA256 cli_archive_fail)
+    fuzz_wraps(archive_replay_fuzz SHA256 opened_archive_fail)
     fuzz_wraps(migrate_sources_fuzz http_client_fetch import_fail uv_sleep)
     fuzz_wraps(cli_startup_fuzz fopen net_address_resolve res_search regcomp)
     fuzz_wraps(migrate_zookeeper_source_fuzz dial_open dial_send dial_close uv_run uv_sleep session_try

@@ -6,7 +6,9 @@
 #include "backup/backup.h"
 
 #include "base/json.h"
-#include "front/etcd/handler.h"
+#include "protobuf/etcd_version.h"
+#include "protobuf/records.h"
+#include "service/users/command.h"
 
 #include <openssl/evp.h>
 #include <stdlib.h>

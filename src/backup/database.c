@@ -3,7 +3,9 @@
  * have produced itself. */
 #include "backup/database.h"
 #include "backup/legacy_backup.h"
-#include "front/etcd/handler.h"
+#include "protobuf/fields.h"
+#include "protobuf/records.h"
+#include "service/users/command.h"
 
 #include <openssl/evp.h>
 
@@ -11,6 +13,31 @@
  * makes after its backup. */
 #define REVISION_BUMP UINT64_C(1000000000)
 #define COMPACTION_SLICE 65536u
+
+static enum status convert_kv(struct bytes message, struct kv *ret_kv)
+{
+    static const struct field fields[] = {
+        [1] = {KIND_BYTES, offsetof(struct kv, key)},
+        [2] = {KIND_I64, offsetof(struct kv, create_revision)},
+        [3] = {KIND_I64, offsetof(struct kv, mod_revision)},
+        [4] = {KIND_I64, offsetof(struct kv, version)},
+        [5] = {KIND_BYTES, offsetof(struct kv, value)},
+        [6] = {KIND_I64, offsetof(struct kv, lease)},
+    };
+    *ret_kv = (struct kv){.lease = 0};
+    return fields_read(message, fields, COUNT_OF(fields), ret_kv);
+}
+
+static enum status convert_lease(struct bytes message, struct lease_info *ret_lease)
+{
+    static const struct field fields[] = {
+        [1] = {KIND_I64, offsetof(struct lease_info, id)},
+        [2] = {KIND_I64, offsetof(struct lease_info, ttl)},
+        [3] = {KIND_I64, offsetof(struct lease_info, remaining)},
+    };
+    *ret_lease = (struct lease_info){.id = 0};
+    return fields_read(message, fields, COUNT_OF(fields), ret_lease);
+}
 
 /* A backup is a whole number of pages, followed by their 32-byte SHA-256. */
 static bool sum_matches(struct bytes bytes, struct database *database)

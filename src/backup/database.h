@@ -1,4 +1,4 @@
-/* Reading an etcd database file: one that etcd wrote, or a backup of Synod (snapshot.c), with or
+/* Reading an etcd database file: one that etcd wrote, or a backup of Synod (backup.h), with or
  * without a trailing checksum. src/bolt/README.md describes the format. */
 #ifndef SYNOD_BACKUP_DATABASE_H
 #define SYNOD_BACKUP_DATABASE_H

@@ -1,7 +1,11 @@
 /* Opens a backup file. One that `consul snapshot save` got from Synod is wrapped in a gzipped tar
  * archive with a fixed layout (front/consul/snapshot.c). */
-#include "cli/backup/backup.h"
+#include "backup/unwrap.h"
 
+#include "world/file_map.h"
+
+#include <errno.h>
+#include <stdlib.h>
 #include <zlib.h>
 
 #define TAR_BLOCK ((size_t)512)

@@ -1,8 +1,7 @@
 /*
  * The subcommands of synod, and helpers that all of them use.
  *
- * A command prints its own errors, and returns the program's exit code. In src/cli, "after a
- * message" means that the function has already printed the error.
+ * A command prints its own errors, and returns the program's exit code.
  */
 #ifndef SYNOD_CLI_CLI_H
 #define SYNOD_CLI_CLI_H
@@ -25,7 +24,7 @@ extern const struct subcommand cmd_demo, cmd_serve, cmd_proxy, cmd_agent, cmd_pu
     cmd_status, cmd_member, cmd_user, cmd_role, cmd_auth, cmd_moment, cmd_compact, cmd_defrag,
     cmd_upgrade, cmd_alarm, cmd_snapshot, cmd_backup, cmd_archive, cmd_make_mirror, cmd_import,
     cmd_bench, cmd_recover, cmd_journal, cmd_limit, cmd_plan, cmd_quorum, cmd_shard, cmd_bench_lock,
-    cmd_bench_stream, cmd_bench_engines, cmd_apply;
+    cmd_bench_stream, cmd_bench_engines, cmd_apply, cmd_undo;
 
 /* Parses, opens, runs and releases; argv[0] is the command's name. */
 int command_run(const struct subcommand *command, int argc, char **argv);
@@ -34,20 +33,6 @@ int command_run(const struct subcommand *command, int argc, char **argv);
  * given, unless the first argument is one of the `verbs`. Both lists are separated by spaces. A
  * flag that guards a change must be enforced or refused instead. */
 void warn_unless_verb(const struct options *options, const char *flags, const char *verbs);
-
-/* The contents of a file ("-" is standard input), followed by a zero byte that ret_size does not
- * count; free *ret_data. False after a message. */
-bool read_all(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size);
-/* The same for a text file: without its byte order mark. UTF-16 is an error. */
-bool read_text(const char *path, const char *command, uint8_t **ret_data, size_t *ret_size);
-
-#define TOKEN_MAX 1024u
-
-/* Can it be sent in an HTTP header as it is? That takes 1 to TOKEN_MAX visible ASCII characters. */
-bool token_valid(struct bytes token);
-/* A file that holds one such token, with any white space around it. False after a message, which
- * never quotes the file. */
-bool token_file_read(const char *path, const char *command, char ret_token[TOKEN_MAX + 1]);
 
 /* A lease's id: hexadecimal, with or without 0x. */
 bool lease_parse(const char *text, int64_t *ret_id);

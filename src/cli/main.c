@@ -9,7 +9,6 @@
 #include "cli/serve/stand_in.h"
 #include "cli/top/top.h"
 #include "session/signals.h"
-#include "undo/internal.h"
 #include "world/cpu.h"
 
 #include <errno.h>

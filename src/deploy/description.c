@@ -552,12 +552,13 @@ static void description_init(struct description *d)
         d->recorded[i].name = recorded_keys[i];
 }
 
-bool description_parse(const char *path, struct bytes text, struct description *ret,
-                       struct text *error)
+bool description_parse(const char *path, struct bytes text, const struct serve_rules *serve,
+                       struct description *ret, struct text *error)
 {
     struct reading r = {.d = ret, .error = error};
     yaml_parser_t parser;
     description_init(ret);
+    ret->serve = serve;
     ret->path = arena_string(&ret->arena, bytes_text(path));
     if (text.size > DESCRIPTION_SIZE_MAX)
         return FAIL(&r, 1, "the file is larger than 256 KiB");
@@ -576,7 +577,8 @@ bool description_parse(const char *path, struct bytes text, struct description *
     return good;
 }
 
-bool description_read(const char *directory, struct description *ret, struct text *error)
+bool description_read(const char *directory, const struct serve_rules *serve,
+                      struct description *ret, struct text *error)
 {
     char path[PATH_MAX + sizeof DESCRIPTION_FILE];
     size_t length = strlen(directory);
@@ -587,7 +589,7 @@ bool description_read(const char *directory, struct description *ret, struct tex
     FILE *file = fopen(path, "re");
     size_t size = file != NULL ? fread(data, 1, DESCRIPTION_SIZE_MAX + 1, file) : 0;
     bool good = file != NULL && !ferror(file)
-                    ? description_parse(path, bytes_of(data, size), ret, error)
+                    ? description_parse(path, bytes_of(data, size), serve, ret, error)
                     : text_fail(error, "cannot read %s: %s", path, strerror(errno));
     if (file != NULL)
         fclose(file);

@@ -6,6 +6,7 @@
 #define SYNOD_DEPLOY_DESCRIPTION_H
 
 #include "base/base.h"
+#include "deploy/deploy.h"
 #include "net/address.h"
 #include "quorum/quorum.h"
 
@@ -65,7 +66,8 @@ struct insertion {
 
 struct description {
     const char *path;
-    struct bytes text; /* without a byte order mark */
+    const struct serve_rules *serve; /* for `settings` */
+    struct bytes text;               /* without a byte order mark */
     struct described_member members[MEMBERS_MAX];
     size_t members_count;         /* at least 1 */
     struct described_user *users; /* without root and the archiver */
@@ -91,16 +93,18 @@ struct description {
 
 /* Reads DIRECTORY/cluster.yaml. After a failure, `error` has "PATH:LINE: problem"; print it with
  * print_safely. Call description_release in either case. */
-bool description_read(const char *directory, struct description *ret, struct text *error);
+bool description_read(const char *directory, const struct serve_rules *serve,
+                      struct description *ret, struct text *error);
 /* The same for a text, which is copied. `path` is for messages. */
-bool description_parse(const char *path, struct bytes text, struct description *ret,
-                       struct text *error);
+bool description_parse(const char *path, struct bytes text, const struct serve_rules *serve,
+                       struct description *ret, struct text *error);
 void description_release(struct description *description);
 /* 32 hexadecimal digits: a hash of the token and the settings that all members share. The members,
  * users and archive do not count. "" without a token. */
 const char *description_stamp(const struct description *description, struct arena *arena);
 /* "NAME=VALUE" in the flag's own syntax. NULL: it only repeats the default of `synod init`. */
-const char *description_setting(const struct described_value *setting, struct arena *arena);
+const char *description_setting(const struct description *d, const struct described_value *setting,
+                                struct arena *arena);
 /* Warns of valid entries that are probably mistakes. `command` is "init" or "apply". */
 void description_warn(const struct description *description, const char *command);
 /* Writes "PATH:LINE: " and the problem to `error`, and returns false. */

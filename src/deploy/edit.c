@@ -42,7 +42,7 @@ static const char *scalar(struct init *init, const char *value, bool flow)
 static bool adopt(struct init *init, const char *text)
 {
     description_release(&init->description);
-    return description_parse(init_path(init, DESCRIPTION_FILE), bytes_text(text),
+    return description_parse(init_path(init, DESCRIPTION_FILE), bytes_text(text), init->serve,
                              &init->description, &init->error);
 }
 

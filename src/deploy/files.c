@@ -1,6 +1,6 @@
 /* The files of a cluster's directory, and the strings that go into them. */
-#include "cli/backup/backup.h"
 #include "deploy/init.h"
+#include "world/file_sync.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -31,6 +31,7 @@ struct ca {
 struct init {
     const char *directory; /* as typed, without a final slash */
     const char *absolute;
+    const struct serve_rules *serve;
     bool renew;
     struct init *like; /* the directory of --like, which is only read; or NULL */
     struct description description;
@@ -49,10 +50,11 @@ struct init {
 
 #define init_format(init, ...) arena_print(&(init)->arena, __VA_ARGS__)
 
-/* cmd_init.c: what `synod init DIRECTORY` does, but it prints only warnings and errors, and leaves
+/* init.c: what `synod init DIRECTORY` does, but it prints only warnings and errors, and leaves
  * the UNREPORTED marks. It locks the directory while it runs. `reminders` gets a line for each
  * thing that only the operator can do. */
-enum exit_code init_update(const char *directory, struct text *reminders);
+enum exit_code init_update(const char *directory, const struct serve_rules *serve,
+                           struct text *reminders);
 
 /* files.c */
 /* A double-quoted word that sh and systemd's EnvironmentFile read alike; bare if that is safe. */

@@ -30,7 +30,7 @@ bool like_read(struct init *init)
                          "delete it if an interrupted run left it",
                          init->directory);
     if (init_exists(like, DESCRIPTION_FILE) &&
-        !description_read(like->directory, &like->description, &init->error))
+        !description_read(like->directory, init->serve, &like->description, &init->error))
         return false;
     return like->description.recorded[RECORDED_CLIENT_CA].text != NULL ||
            text_fail(&init->error,

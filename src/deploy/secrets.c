@@ -99,7 +99,7 @@ static bool open_archive_key(struct init *init)
     if (!init_exists(init, ARCHIVE_KEY)) {
         const char *draft = init_path(init, SECRETS "/.tmp.archive.key");
         (void)unlink(draft);
-        int error = cli_archive_write_key(draft);
+        int error = archive_key_file_write(draft);
         if (error != 0)
             return text_fail(&init->error, "cannot write %s: %s", draft, strerror(error));
         if (!init_read(init, SECRETS "/.tmp.archive.key", &text) ||
@@ -108,7 +108,7 @@ static bool open_archive_key(struct init *init)
     }
     if (!init_read(init, ARCHIVE_KEY, &text))
         return false;
-    if (text == NULL || !cli_archive_is_key(bom_skip(bytes_text(text))))
+    if (text == NULL || !archive_key_file_valid(bom_skip(bytes_text(text))))
         return text_fail(&init->error, "%s is not an archive key; restore it from your copy",
                          init_path(init, ARCHIVE_KEY));
     init->archive_key = init_format(init, "%s\n", line_of(init, text));

@@ -1,8 +1,6 @@
 /* A member's settings: those that follow from the description, and its section `settings`, which
  * is checked by the code of `synod serve`. */
-#include "cli/serve/values.h"
 #include "deploy/init.h"
-#include "net/tls.h"
 #include "terminal/yaml_values.h"
 
 #include <arpa/inet.h>
@@ -13,9 +11,6 @@
 #define RETENTION_DEFAULT "1h"
 #define VALUE_MAX 4096
 #define STAMP_SIZE ((size_t)16)
-
-static const struct options_spec serve_spec = {
-    .command = "serve", .env_prefix = "ETCD_", .tables = {serve_flags, serve_flags_unused}};
 
 /* Flags that `settings` cannot have. Each name has a space on both sides. */
 static const struct {
@@ -68,10 +63,11 @@ static const char *spell(const struct option *flag, const char *text, char buffe
 static bool refuse_unknown(const struct description *d, const struct described_value *setting,
                            struct text *error)
 {
+    const struct option *flags = d->serve->flags;
     const char *names[256];
     size_t count = 0;
-    for (; serve_flags[count].name != NULL && count < COUNT_OF(names); count++)
-        names[count] = serve_flags[count].name;
+    for (; flags[count].name != NULL && count < COUNT_OF(names); count++)
+        names[count] = flags[count].name;
     const char *near = nearest_name(setting->name + strspn(setting->name, "-"), names, count);
     description_fail(d, setting->line, error, "unknown setting \"%s\"", setting->name);
     return near != NULL ? text_fail(error, " (did you mean \"%s\"?)", near)
@@ -83,7 +79,7 @@ static const char *refusal_of(const struct description *d, const struct option *
     for (size_t i = 0; i < COUNT_OF(refused); i++)
         if (is_in(refused[i].flags, flag->name))
             return refused[i].reason;
-    for (const struct option *unused = serve_flags_unused; unused->name != NULL; unused++)
+    for (const struct option *unused = d->serve->unused_flags; unused->name != NULL; unused++)
         if (unused == flag)
             return "has no effect on Synod";
     if (!d->client_certificates &&
@@ -157,7 +153,7 @@ static bool check_setting(const struct description *d, const struct described_va
     if (options_adjusted(options, flag->name) && flag->kind == OPTION_NUMBER)
         return description_fail(d, setting->line, error, "%s must be from %" PRId64 " to %" PRId64,
                                 name, flag->minimum, flag->maximum);
-    serve_values_normalize(options);
+    d->serve->normalize(options);
     const char *owner =
         strncmp(name, "listen-", 7) == 0 ? owner_of_listener(d, setting->text) : NULL;
     if (owner != NULL)
@@ -168,19 +164,6 @@ static bool check_setting(const struct description *d, const struct described_va
     if (strncmp(name, "listen-", 7) == 0 && strstr(name, "-urls") != NULL)
         problem = listeners_problem(d, options, name);
     return problem == NULL || description_fail(d, setting->line, error, "%s: %s", name, problem);
-}
-
-static bool check_protocol(const struct member_config *config, struct text *error)
-{
-    struct net_tls_config bare = {.version_min = config->tls_version_min,
-                                  .version_max = config->tls_version_max,
-                                  .suites = config->cipher_suites.of,
-                                  .suites_count = config->cipher_suites.count,
-                                  .trusts_all = true};
-    struct net_tls *tls = NULL;
-    bool valid = net_tls_open(&bare, error, &tls) == STATUS_OK;
-    net_tls_close(tls);
-    return valid;
 }
 
 /* The line of the first setting that the problem names, or else of the first TLS setting. */
@@ -204,21 +187,14 @@ static size_t line_to_blame(const struct description *d, const char *problem)
 static bool check_together(const struct description *d, struct options *options, struct text *error)
 {
     char problem[512];
-    struct serve *s = allocated(calloc(1, sizeof *s));
-    s->options = options;
-    s->error = text_of(problem, sizeof problem);
-    s->log = (struct log){.fd = STDERR_FILENO, .level = LOG_ERROR};
-    bool good = serve_log_settings_read(s) && serve_settings_read(s) &&
-                check_protocol(&s->config, &s->error);
+    struct text cause = text_of(problem, sizeof problem);
+    bool good = d->serve->check(options, &cause);
     int64_t revisions;
-    if (good && flag_is(s, "auto-compaction-mode", "revision") &&
+    if (good && strcmp(options_text(options, "auto-compaction-mode"), "revision") == 0 &&
         (setting_of(d, RETENTION) == NULL ||
          !number_parse(options_string(options, RETENTION), &revisions)))
-        good = text_fail(&s->error, "with auto-compaction-mode revision, " RETENTION
-                                    " must be a number of revisions");
-    if (s->sasl != NULL)
-        zookeeper_sasl_free(s->sasl);
-    free(s);
+        good = text_fail(&cause, "with auto-compaction-mode revision, " RETENTION
+                                 " must be a number of revisions");
     return good || description_fail(d, line_to_blame(d, problem), error, "%s", problem);
 }
 
@@ -269,7 +245,7 @@ bool settings_check(const struct description *d, struct text *error)
     if (token->text != NULL && strlen(token->text) > TOKEN_SIZE_MAX)
         return description_fail(d, token->line, error, "token must have at most 512 characters");
     bool good = check_directories(d, error);
-    options_init(&options, &serve_spec);
+    options_init(&options, d->serve->spec);
     for (size_t i = 0; good && i < d->settings_count; i++)
         good = check_setting(d, &d->settings[i], &options, error);
     good = good && (d->settings_count == 0 || check_together(d, &options, error));
@@ -315,11 +291,12 @@ const char *settings_bound_address(struct init *init, const struct described_mem
     return bound ? member->host : "";
 }
 
-const char *description_setting(const struct described_value *setting, struct arena *arena)
+const char *description_setting(const struct description *d, const struct described_value *setting,
+                                struct arena *arena)
 {
     char buffer[VALUE_MAX];
     struct options options;
-    options_init(&options, &serve_spec);
+    options_init(&options, d->serve->spec);
     const struct option *flag = options_flag(&options, setting->name);
     const char *line =
         arena_print(arena, "%s=%s", flag != NULL ? flag->name : setting->name,
@@ -342,7 +319,7 @@ const char *description_stamp(const struct description *d, struct arena *arena)
     SHA256((const uint8_t *)line, strlen(line), sum);
     for (size_t i = 0; i < d->settings_count; i++) {
         uint8_t digest[SHA256_DIGEST_LENGTH];
-        line = description_setting(&d->settings[i], arena);
+        line = description_setting(d, &d->settings[i], arena);
         if (line == NULL)
             continue;
         SHA256((const uint8_t *)line, strlen(line), digest);
@@ -388,7 +365,7 @@ const char *settings_of_member(struct init *init, const struct described_member 
     };
     struct options options;
     const char *text = "";
-    options_init(&options, &serve_spec);
+    options_init(&options, d->serve->spec);
     for (size_t i = 0; i < COUNT_OF(derived) + d->settings_count; i++) {
         const struct described_value *own =
             i < COUNT_OF(derived) ? NULL : &d->settings[i - COUNT_OF(derived)];
@@ -398,7 +375,7 @@ const char *settings_of_member(struct init *init, const struct described_member 
             continue;
         const struct option *flag = options_flag(&options, own != NULL ? own->name : derived[i][0]);
         ensure(flag != NULL);
-        option_env_name(&serve_spec, flag, flag->name, variable, sizeof variable);
+        option_env_name(d->serve->spec, flag, flag->name, variable, sizeof variable);
         const char *value = own != NULL ? spell(flag, own->text, buffer) : derived[i][1];
         text = init_format(init, "%s%s=%s\n", text, variable, init_quote(init, value));
     }

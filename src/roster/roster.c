@@ -379,3 +379,11 @@ void roster_call(struct roster *roster, member_set members, const struct rpc_met
             uv_run(roster->loop, UV_RUN_ONCE);
     }
 }
+
+void member_label(const Etcdserverpb__Member *member, struct text *out)
+{
+    if (member->name[0] != '\0')
+        text_add(out, member->name);
+    else
+        text_hex(out, member->id);
+}

@@ -94,6 +94,8 @@ const struct roster_member *roster_find(const struct roster *roster, uint64_t id
  * request may borrow from an earlier response. */
 void roster_call(struct roster *roster, member_set members, const struct rpc_method *method,
                  const ProtobufCMessage *request, uint64_t timeout_ms);
+/* Its name; or its ID, if it has never started and so has no name. */
+void member_label(const Etcdserverpb__Member *member, struct text *out);
 
 /* --- status.c: reading status documents (src/monitor/README.md) --------------------------------*/
 /* These accept NULL and values of the wrong type, so a document needs no validation. */

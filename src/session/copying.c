@@ -1,6 +1,4 @@
-/* What import, make-mirror and undo share: a session to the other cluster, and paged reads of its
- * keys. */
-#include "cli/keys/keys.h"
+#include "session/copying.h"
 
 #include <unistd.h>
 
@@ -122,7 +120,7 @@ static void pages_fetch(struct pages *pages)
 {
     Etcdserverpb__RangeRequest *request = &pages->request;
     struct buffer next;
-    buffer_init(&next, cli_mem(), INT32_MAX);
+    buffer_init(&next, session_mem(), INT32_MAX);
     if (pages->page != NULL) {
         buffer_append(&next, bytes_pb(pages->page->kvs[pages->taken - 1]->key));
         buffer_u8(&next, 0);

@@ -20,7 +20,7 @@ void dial_give_up(struct dial *dial, const char *why)
 
 static uv_buf_t on_buffer(struct net_stream *stream)
 {
-    struct cli_host *host = container_of(stream->net, struct cli_host, net);
+    struct session_host *host = container_of(stream->net, struct session_host, net);
     return uv_buf_init((char *)host->grpc->read_buffer, sizeof host->grpc->read_buffer);
 }
 
@@ -100,11 +100,11 @@ static void on_resolved(uv_poll_t *handle, int status, int events)
         dial_give_up(dial, uv_strerror(UV_EAI_NONAME));
 }
 
-void dial_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
+void dial_open(struct dial *dial, struct session_host *host, const struct net_address *address,
                struct net_tls *tls)
 {
     *dial = (struct dial){.host = host, .tls = tls, .named = *address};
-    buffer_init(&dial->input, cli_mem(), INT32_MAX);
+    buffer_init(&dial->input, session_mem(), INT32_MAX);
     if (net_address_numeric(address, dial->found)) {
         dial->count = 1;
         dial_next(dial);

@@ -15,7 +15,7 @@ struct dial {
     bool looking_up;
 
     /* Private. The addresses of a name are tried in turn until one connects. */
-    struct cli_host *host;
+    struct session_host *host;
     struct net_tls *tls;
     struct net_address named;
     struct sockaddr_storage found[NET_ADDRESSES_MAX];
@@ -27,7 +27,7 @@ struct dial {
 };
 
 /* Does not block. Call dial_close even after a failure. */
-void dial_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
+void dial_open(struct dial *dial, struct session_host *host, const struct net_address *address,
                struct net_tls *tls);
 /* Empties `output` if the connection can take it now; otherwise try again after a loop
  * iteration. */

@@ -18,7 +18,7 @@ static void *mem_malloc(struct mem *mem, void *at, size_t size_old, size_t size_
     return realloc(at, size_new);
 }
 
-struct mem *cli_mem(void)
+struct mem *session_mem(void)
 {
     static struct mem mem = {.resize = mem_malloc};
     return &mem;
@@ -28,12 +28,12 @@ static void on_readable(uv_poll_t *handle, int status, int events)
 {
     (void)status;
     (void)events;
-    client_run_once(container_of(handle, struct cli_host, readable)->synod, 0);
+    client_run_once(container_of(handle, struct session_host, readable)->synod, 0);
 }
 
 static void on_before_sleep(uv_prepare_t *handle)
 {
-    struct cli_host *host = container_of(handle, struct cli_host, before_sleep);
+    struct session_host *host = container_of(handle, struct session_host, before_sleep);
     grpc_client_flush(host->grpc);
     if (client_sleep_ms(host->synod, GRPC_NEVER) != 0)
         return;
@@ -43,12 +43,12 @@ static void on_before_sleep(uv_prepare_t *handle)
 
 static void on_tick(uv_timer_t *timer)
 {
-    const struct cli_host *host = container_of(timer, struct cli_host, tick);
+    const struct session_host *host = container_of(timer, struct session_host, tick);
     if (host->on_tick != NULL)
         host->on_tick(host->owner);
 }
 
-void cli_host_init(struct cli_host *host, struct synod *client)
+void session_host_init(struct session_host *host, struct synod *client)
 {
     signal(SIGPIPE, SIG_IGN); /* a broken pipe is an error of its write */
     host->synod = client != NULL ? client : synod_open(&(struct synod_config){0}, NULL);
@@ -57,7 +57,7 @@ void cli_host_init(struct cli_host *host, struct synod *client)
         panic("cannot create an event loop");
     host->grpc = &host->synod->grpc;
     host->on_tick = NULL;
-    net_loop_init(&host->net, &host->loop, cli_mem());
+    net_loop_init(&host->net, &host->loop, session_mem());
     uv_prepare_init(&host->loop, &host->before_sleep);
     uv_timer_init(&host->loop, &host->tick);
     uv_poll_start(&host->readable, UV_READABLE, on_readable);
@@ -65,7 +65,7 @@ void cli_host_init(struct cli_host *host, struct synod *client)
     uv_timer_start(&host->tick, on_tick, GRPC_TICK_MS, GRPC_TICK_MS);
 }
 
-void cli_host_poll_transport(struct cli_host *host)
+void session_host_poll_transport(struct session_host *host)
 {
     uv_poll_stop(&host->readable);
     grpc_client_flush(host->grpc);
@@ -82,7 +82,7 @@ static void on_signal(uv_signal_t *handle, int number)
     *(bool *)handle->data = true;
 }
 
-void cli_host_catch(struct cli_host *host, uv_signal_t *handle, int number, bool *caught)
+void session_host_catch(struct session_host *host, uv_signal_t *handle, int number, bool *caught)
 {
     uv_signal_init(&host->loop, handle);
     handle->data = caught;
@@ -92,7 +92,7 @@ void cli_host_catch(struct cli_host *host, uv_signal_t *handle, int number, bool
 /* `spared`: a host whose own handles stay; or NULL. */
 static void close_handle(uv_handle_t *handle, void *spared)
 {
-    const struct cli_host *host = spared;
+    const struct session_host *host = spared;
     const void *it = handle;
     bool own =
         host != NULL && (it == &host->readable || it == &host->before_sleep || it == &host->tick);
@@ -100,14 +100,14 @@ static void close_handle(uv_handle_t *handle, void *spared)
         uv_close(handle, NULL);
 }
 
-void cli_host_close_handles(struct cli_host *host)
+void session_host_close_handles(struct session_host *host)
 {
     uv_walk(&host->loop, close_handle, host);
     signals_keep_fatal();
     uv_run(&host->loop, UV_RUN_NOWAIT);
 }
 
-void cli_host_release(struct cli_host *host)
+void session_host_release(struct session_host *host)
 {
     uv_walk(&host->loop, close_handle, NULL);
     signals_keep_fatal();

@@ -13,7 +13,7 @@
 
 #include <synod.h>
 
-struct cli_host {
+struct session_host {
     struct synod *synod;
     struct grpc_client *grpc; /* its transport */
     uv_loop_t loop;
@@ -26,18 +26,18 @@ struct cli_host {
 };
 
 /* Takes ownership of the client; NULL: creates one without a user or a certificate. */
-void cli_host_init(struct cli_host *host, struct synod *client);
+void session_host_init(struct session_host *host, struct synod *client);
 /* Closes the client, and all that is open on the loop. */
-void cli_host_release(struct cli_host *host);
+void session_host_release(struct session_host *host);
 /* Sets `*caught` when the signal comes, until the handle is closed. */
-void cli_host_catch(struct cli_host *host, uv_signal_t *handle, int number, bool *caught);
+void session_host_catch(struct session_host *host, uv_signal_t *handle, int number, bool *caught);
 /* Closes a command's own timers and signals, before they are freed. */
-void cli_host_close_handles(struct cli_host *host);
+void session_host_close_handles(struct session_host *host);
 /* A loop iteration with fewer system calls, for a command that has only its own gRPC connections.
  * It sleeps in the transport, and runs the libuv loop only when a timer is due. */
-void cli_host_poll_transport(struct cli_host *host);
+void session_host_poll_transport(struct session_host *host);
 
 /* The allocator of the command line tool: malloc, counted. */
-struct mem *cli_mem(void);
+struct mem *session_mem(void);
 
 #endif

@@ -4,7 +4,7 @@
  * The wire format has no empty key. As the start of a range it becomes the lowest key there is, a
  * single zero byte.
  */
-#include "cli/keys/keys.h"
+#include "session/range.h"
 
 const struct option range_flags[] = {
     {"prefix", OPTION_BOOL, .group = "Keys", .help = "select all keys with the prefix KEY"},

@@ -57,6 +57,8 @@ METHOD(hash_kv, "Maintenance/HashKV", hash_kvresponse, NULL);
 METHOD(move_leader, "Maintenance/MoveLeader", move_leader_response, "synod status");
 METHOD(auth_status, "Auth/AuthStatus", auth_status_response, NULL);
 
+const struct rpc_method rpc_agreement = {"/synod.Cluster/Agreement",
+                                         &synod__agreement_response__descriptor, NULL};
 const char rpc_watch_path[] = "/etcdserverpb.Watch/Watch";
 const char rpc_lease_keep_alive_path[] = "/etcdserverpb.Lease/LeaseKeepAlive";
 const char rpc_snapshot_path[] = "/etcdserverpb.Maintenance/Snapshot";
@@ -66,7 +68,7 @@ static struct synod *client_of(const struct session *session, const struct optio
 {
     struct buffer list;
     struct synod_error error;
-    buffer_init(&list, cli_mem(), SIZE_MAX / 2);
+    buffer_init(&list, session_mem(), SIZE_MAX / 2);
     struct synod_config config = {
         .cacert = options_file(options, "cacert"),
         .cert = options_file(options, "cert"),
@@ -113,7 +115,7 @@ void session_attach(struct session *session)
     session->synod->follows = false;
     session->endpoints = session->synod->endpoints;
     session->endpoints_count = session->synod->endpoints_count;
-    cli_host_init(&session->client, session->synod);
+    session_host_init(&session->client, session->synod);
     session->client.grpc->of_operator = true;
     rpc_init(&session->rpc);
 }
@@ -122,7 +124,7 @@ void session_release(struct session *session)
 {
     free(session->resolved);
     rpc_release(&session->rpc);
-    cli_host_release(&session->client);
+    session_host_release(&session->client);
 }
 
 enum exit_code session_exit_code(const struct grpc_status *status)
@@ -191,8 +193,8 @@ enum exit_code session_follow(struct session *session, struct synod_task *task,
     uv_signal_t signals[2];
     enum exit_code code = EXIT_CODE_OK;
     bool interrupted = false;
-    cli_host_catch(&session->client, &signals[0], SIGINT, &interrupted);
-    cli_host_catch(&session->client, &signals[1], SIGTERM, &interrupted);
+    session_host_catch(&session->client, &signals[0], SIGINT, &interrupted);
+    session_host_catch(&session->client, &signals[1], SIGTERM, &interrupted);
     for (unsigned iteration = 1; !interrupted && code == EXIT_CODE_OK; iteration++) {
         const struct synod_reply *reply = synod_wait(task, 0);
         code = session_report(session, reply);
@@ -206,7 +208,7 @@ enum exit_code session_follow(struct session *session, struct synod_task *task,
         }
     }
     synod_end(task);
-    cli_host_close_handles(&session->client);
+    session_host_close_handles(&session->client);
     return code;
 }
 

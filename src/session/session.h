@@ -18,7 +18,7 @@ extern const struct option session_flags[];
 extern const struct rpc_method rpc_range, rpc_put, rpc_delete_range, rpc_txn, rpc_compact,
     rpc_lease_grant, rpc_lease_revoke, rpc_lease_time_to_live, rpc_lease_leases, rpc_member_add,
     rpc_member_remove, rpc_member_update, rpc_member_promote, rpc_hash_kv, rpc_move_leader,
-    rpc_auth_status;
+    rpc_auth_status, rpc_agreement;
 extern const char rpc_watch_path[], rpc_lease_keep_alive_path[], rpc_snapshot_path[];
 
 #define PASSWORD_MAX 256
@@ -46,7 +46,7 @@ void etcdctl_connection(const struct options *options, struct buffer *list,
 
 struct session {
     const char *command; /* for messages */
-    struct cli_host client;
+    struct session_host client;
     struct synod *synod;             /* the host's */
     struct grpc_endpoint *endpoints; /* as listed, or `resolved` */
     size_t endpoints_count;

@@ -146,6 +146,6 @@ void targets_free(struct session *session, struct target *targets, size_t count)
         rpc_release(&targets[i].rpc);
         grpc_connection_close(&targets[i].connection);
     }
-    cli_host_close_handles(&session->client);
+    session_host_close_handles(&session->client);
     free(targets);
 }

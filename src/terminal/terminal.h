@@ -1,8 +1,11 @@
-/* What every command needs to talk to users and scripts: flag parsing, help, tables, JSON output
- * and exit codes. Other modules include this header. */
+/* What every command needs to talk to users and scripts: flag parsing, help, tables, JSON output,
+ * input files and exit codes. Other modules include this header.
+ *
+ * Where a comment says "after a message", the function has already printed the error. */
 #ifndef SYNOD_TERMINAL_TERMINAL_H
 #define SYNOD_TERMINAL_TERMINAL_H
 
+#include "terminal/input.h"
 #include "terminal/json.h"
 #include "terminal/options.h"
 #include "terminal/print.h"
@@ -18,6 +21,9 @@ enum exit_code {
     EXIT_CODE_BUSY = 75, /* gave up waiting for other clients */
     EXIT_CODE_LOST = 76, /* the lock or the lease was lost */
 };
+
+/* For a count and its noun: "%" PRIu64 " key%s". */
+#define COUNTED(count) (count), (count) == 1 ? "" : "s"
 
 /* Prints a usage error, and evaluates to its exit code. */
 #define usage_error(options, ...)                                                                  \

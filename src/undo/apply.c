@@ -61,7 +61,7 @@ void undo_follow_plan(struct undo *undo)
 {
     undo->batch =
         (struct undo_batch){.keys_max = undo->model->batch_keys_max, .size_max = SIZE_MAX};
-    arena_init(&undo->batch.arena, cli_mem());
+    arena_init(&undo->batch.arena, session_mem());
     undo_report_begin(undo);
     follow_changes(undo);
     arena_release(&undo->batch.arena);

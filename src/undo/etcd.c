@@ -72,8 +72,8 @@ static void open_keys(struct undo *undo)
     struct etcd_keys *keys = undo->state = allocated(calloc(1, sizeof *keys));
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     request.count_only = true; /* so that --local-read-prefix does not apply */
-    arena_init(&keys->arena, cli_mem());
-    arena_init(&keys->deleted.arena, cli_mem());
+    arena_init(&keys->arena, session_mem());
+    arena_init(&keys->deleted.arena, session_mem());
     undo_find_moves(undo);
     if (undo->code != EXIT_CODE_OK)
         return;
@@ -182,7 +182,7 @@ static enum exit_code write_keys(struct undo *undo, struct key_change *changes, 
 {
     Etcdserverpb__TxnRequest request = ETCDSERVERPB__TXN_REQUEST__INIT;
     struct arena arena;
-    arena_init(&arena, cli_mem());
+    arena_init(&arena, session_mem());
     struct guarded_write *writes = arena_alloc(&arena, count * sizeof *writes);
     request.compare = arena_alloc(&arena, count * sizeof(Etcdserverpb__Compare *));
     request.success = arena_alloc(&arena, count * sizeof(Etcdserverpb__RequestOp *));

@@ -6,10 +6,9 @@
 #define SYNOD_UNDO_INTERNAL_H
 
 #include "archive/options/replay.h"
-#include "cli/keys/keys.h"
 #include "service/shard/command.h"
-
-extern const struct subcommand cmd_undo;
+#include "session/as_of.h"
+#include "session/copying.h"
 
 /* One state of an etcd or Consul key. For Consul, a revision is an index. */
 struct key_state {

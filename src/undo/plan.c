@@ -211,7 +211,7 @@ static void end_record(struct undo *undo, size_t start, bool last)
 void undo_plan_init(struct undo_plan *plan)
 {
     *plan = (struct undo_plan){.file = -1};
-    buffer_init(&plan->buffer, cli_mem(), RECORD_MAX);
+    buffer_init(&plan->buffer, session_mem(), RECORD_MAX);
 }
 
 void undo_plan_add(struct undo *undo, const struct key_change *change)

@@ -68,7 +68,7 @@ bool undo_check_arrival(struct undo *undo, struct opened_archive *opened)
     early = !archive_no_later_arrival(replay_source_of(opened, &error), source);
     progress_clear();
     if (early)
-        (void)cli_archive_fail(opened, why);
+        (void)opened_archive_fail(opened, why);
     return !early;
 }
 

@@ -6,6 +6,7 @@
 #include "archive/bucket/backend.h"
 #include "archive/internal.h"
 #include "archive/options/replay.h"
+#include "session/host.h"
 #include "store/keyspace.h"
 
 #include "quiet.h"
@@ -18,7 +19,7 @@ static struct keyspace *objects;
 
 /* The linker substitutes these (test/CMakeLists.txt). */
 __typeof__(SHA256) fake_hash __asm__("__wrap_SHA256");
-__typeof__(cli_archive_fail) fake_fail __asm__("__wrap_cli_archive_fail");
+__typeof__(opened_archive_fail) fake_fail __asm__("__wrap_opened_archive_fail");
 
 /* A mutated chunk still matches the hash in its successor. */
 unsigned char *fake_hash(const unsigned char *data, size_t size, unsigned char *hash)
@@ -110,7 +111,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     options_init(&options, &spec);
     ensure(
         options_set(&options, flags[kind], kind == 3 ? "latest" : value, message, sizeof message));
-    objects = keyspace_new(cli_mem());
+    objects = keyspace_new(session_mem());
     store_objects(&bucket, input, &error);
     opened.archive = archive_open(&bucket, NULL, false, &error);
     if (opened.archive != NULL && archive_load(opened.archive, &error) &&

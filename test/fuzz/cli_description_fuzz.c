@@ -1,5 +1,6 @@
 /* Any text is read as a cluster.yaml, or refused with its name and a line. Adding to one that was
  * read either fails, or keeps what it describes. */
+#include "cli/serve/rules.h"
 #include "deploy/init.h"
 #include "world/real.h"
 
@@ -22,9 +23,10 @@ static void add_entries(struct init *init)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char error[512];
-    struct init init = {.directory = "d", .error = text_of(error, sizeof error)};
+    struct init init = {
+        .directory = "d", .serve = &serve_rules, .error = text_of(error, sizeof error)};
     arena_init(&init.arena, mem_system());
-    if (description_parse("d", bytes_of(data, size), &init.description, &init.error) &&
+    if (description_parse("d", bytes_of(data, size), init.serve, &init.description, &init.error) &&
         settings_check(&init.description, &init.error))
         add_entries(&init);
     else

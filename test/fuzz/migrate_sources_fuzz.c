@@ -3,7 +3,7 @@
  *   'c'    Consul's responses, each a status code and a body, separated by '|'
  *   'g'    the contents of a gzip file, whose checksum is then correct
  *   other  a ZooKeeper snapshot in gzip or snappy, or a file of `consul snapshot save` */
-#include "cli/backup/backup.h"
+#include "backup/unwrap.h"
 #include "migrate/consul/source.h"
 #include "migrate/zookeeper/decompress.h"
 
@@ -35,7 +35,7 @@ const struct http_reply *fake_fetch(struct http_client *client,
     text_bytes(&header, bytes_take(&body, 3));
     text_print(&header, " \r\nX-Consul-Index: 7\r\nContent-Length: %zu\r\n\r\n", body.size);
     http_reply_release(&reply);
-    http_reply_init(&reply, cli_mem(), (struct http_reply_options){.body_max = 2048});
+    http_reply_init(&reply, session_mem(), (struct http_reply_options){.body_max = 2048});
     if (!http_reply_feed(&reply, bytes_of(storage, header.size)) && !http_reply_feed(&reply, body))
         reply.outcome = HTTP_OUTCOME_TRUNCATED;
     return &reply;
@@ -66,9 +66,9 @@ static void read_consul(struct bytes input)
     struct options options;
     struct import import = {.session = &session, .options = &options};
     struct source source = {.import = &import, .batch_max = SOURCE_BATCH_MAX};
-    struct keyspace *names = keyspace_new(cli_mem());
+    struct keyspace *names = keyspace_new(session_mem());
     options_init(&options, &spec);
-    arena_init(&import.arena, cli_mem());
+    arena_init(&import.arena, session_mem());
     responses = input;
     (void)source_list(&source, names);
     size_t count = source_read(&source, keys, COUNT_OF(keys), &import.arena, entries);
@@ -86,7 +86,7 @@ static void read_compressed(struct bytes file, const struct bytes *contents)
 {
     struct buffer out;
     struct bytes snapshot = file;
-    buffer_init(&out, cli_mem(), DECOMPRESSED_MAX);
+    buffer_init(&out, session_mem(), DECOMPRESSED_MAX);
     bool decompressed = decompress(&snapshot, &out) == NULL;
     ensure(contents == NULL || (decompressed && bytes_equal(snapshot, *contents)));
     void *memory = NULL;
@@ -102,7 +102,7 @@ static void read_as_gzip(struct bytes contents)
 {
     static const uint8_t header[] = {0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3, 1};
     struct buffer file;
-    buffer_init(&file, cli_mem(), INT32_MAX);
+    buffer_init(&file, session_mem(), INT32_MAX);
     buffer_append(&file, bytes_of(header, sizeof header));
     buffer_u16(&file, (uint16_t)contents.size);
     buffer_u16(&file, (uint16_t)~contents.size);

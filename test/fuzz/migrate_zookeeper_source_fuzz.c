@@ -1,5 +1,6 @@
 /* Fuzzes the import from a running ZooKeeper. The input is the server's packets, each sized. An
  * empty packet breaks the connection. Only valid paths may reach the cluster. */
+#include "cli/cli.h"
 #include "migrate/copy/record.h"
 #include "migrate/zookeeper/survey.h"
 #include "session/dial.h"
@@ -24,12 +25,12 @@ __typeof__(import_prepare) fake_prepare __asm__("__wrap_import_prepare");
 __typeof__(survey_tree) fake_survey __asm__("__wrap_survey_tree");
 __typeof__(record_before_write) fake_record __asm__("__wrap_record_before_write");
 
-void fake_open(struct dial *dial, struct cli_host *host, const struct net_address *address,
+void fake_open(struct dial *dial, struct session_host *host, const struct net_address *address,
                struct net_tls *tls)
 {
     (void)host, (void)address, (void)tls;
     source = memset(dial, 0, sizeof *dial);
-    buffer_init(&dial->input, cli_mem(), INT32_MAX);
+    buffer_init(&dial->input, session_mem(), INT32_MAX);
 }
 
 void fake_send(struct dial *dial, struct buffer *output)
@@ -104,7 +105,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     packets_taken = 0;
     import = (struct import){
         .session = &session, .options = &options, .path = bytes_text("/"), .state = "copying"};
-    arena_init(&import.arena, cli_mem());
+    arena_init(&import.arena, session_mem());
     import_live(&import, bytes_text("127.0.0.1:1"));
     arena_release(&import.arena);
     options_release(&options);

@@ -2,9 +2,9 @@
  * a single value is a list. */
 #include "agent/config/translate.h"
 #include "base/unicode.h"
-#include "cli/cli.h"
 
 #include <ctype.h>
+#include <limits.h>
 #include <stdlib.h>
 
 const struct hcl_node *hcl_next(const struct hcl_node *list, const struct hcl_node *previous)

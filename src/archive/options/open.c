@@ -1,7 +1,7 @@
 /* The flags that name an archive's key and bucket, and the key file. */
 #include "archive/options/open.h"
 
-#include "cli/backup/backup.h"
+#include "world/file_sync.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -62,7 +62,7 @@ static bool key_parse(struct bytes text, uint8_t ret_key[ARCHIVE_KEY_SIZE])
     return good;
 }
 
-bool cli_archive_is_key(struct bytes text)
+bool archive_key_file_valid(struct bytes text)
 {
     uint8_t key[ARCHIVE_KEY_SIZE];
     return key_parse(text, key);
@@ -86,7 +86,7 @@ static bool key_read(const char *path, struct opened_archive *opened)
     return opened->encrypted;
 }
 
-int cli_archive_write_key(const char *path)
+int archive_key_file_write(const char *path)
 {
     uint8_t key[ARCHIVE_KEY_SIZE];
     char line[128];
@@ -110,7 +110,7 @@ int cli_archive_write_key(const char *path)
     return error;
 }
 
-enum exit_code cli_archive_fail(const struct opened_archive *opened, const char *text)
+enum exit_code opened_archive_fail(const struct opened_archive *opened, const char *text)
 {
     /* A URL that was not accepted may contain a password. */
     if (opened->bucket == NULL && strstr(opened->location, ":/") != NULL)
@@ -120,8 +120,8 @@ enum exit_code cli_archive_fail(const struct opened_archive *opened, const char 
     return EXIT_CODE_FAILED;
 }
 
-enum exit_code cli_archive_prepare(const struct options *options, struct bucket_config config,
-                                   struct opened_archive *ret_opened)
+enum exit_code opened_archive_prepare(const struct options *options, struct bucket_config config,
+                                      struct opened_archive *ret_opened)
 {
     char why[4096];
     struct text error = text_of(why, sizeof why);
@@ -137,26 +137,26 @@ enum exit_code cli_archive_prepare(const struct options *options, struct bucket_
     config.sse = options_file(options, "s3-sse");
     config.sse_kms_key_id = options_file(options, "s3-sse-kms-key-id");
     ret_opened->bucket = bucket_open(&config, &error);
-    return ret_opened->bucket != NULL ? EXIT_CODE_OK : cli_archive_fail(ret_opened, why);
+    return ret_opened->bucket != NULL ? EXIT_CODE_OK : opened_archive_fail(ret_opened, why);
 }
 
-enum exit_code cli_archive_open(const struct options *options, const char *location,
-                                struct opened_archive *ret_opened)
+enum exit_code opened_archive_open(const struct options *options, const char *location,
+                                   struct opened_archive *ret_opened)
 {
     char why[4096];
     struct text error = text_of(why, sizeof why);
     enum exit_code code =
-        cli_archive_prepare(options, (struct bucket_config){.location = location}, ret_opened);
+        opened_archive_prepare(options, (struct bucket_config){.location = location}, ret_opened);
     if (code != EXIT_CODE_OK)
         return code;
     ret_opened->archive = archive_open(
         ret_opened->bucket, ret_opened->encrypted ? ret_opened->key : NULL, false, &error);
     return ret_opened->archive != NULL && archive_load(ret_opened->archive, &error)
                ? EXIT_CODE_OK
-               : cli_archive_fail(ret_opened, why);
+               : opened_archive_fail(ret_opened, why);
 }
 
-void cli_archive_close(struct opened_archive *opened)
+void opened_archive_close(struct opened_archive *opened)
 {
     archive_close(opened->archive);
     bucket_close(opened->bucket);

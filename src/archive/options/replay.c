@@ -1,6 +1,6 @@
 #include "archive/options/replay.h"
 
-#include "cli/keys/keys.h"
+#include "session/as_of.h"
 
 #include <stdlib.h>
 #include <unistd.h>
@@ -99,5 +99,5 @@ enum exit_code replay_to_target(struct opened_archive *opened, const struct opti
         return code;
     bool replayed = archive_replay(replay_source_of(opened, &error), target, ret_replayed);
     progress_clear();
-    return replayed ? EXIT_CODE_OK : cli_archive_fail(opened, why);
+    return replayed ? EXIT_CODE_OK : opened_archive_fail(opened, why);
 }

@@ -1,6 +1,6 @@
 /* synod archive: chooses the action, and implements keygen, list and retire. */
-#include "archive/options/open.h"
 #include "archive/run/feed.h"
+#include "cli/archive/archive.h"
 #include "world/log.h"
 
 #include <errno.h>
@@ -21,7 +21,7 @@ static const struct options_spec keygen_spec = {
 static enum exit_code keygen(struct options *options)
 {
     const char *path = options->arguments[0];
-    int error = cli_archive_write_key(path);
+    int error = archive_key_file_write(path);
     if (error == 0)
         print_safely(
             stdout,
@@ -164,7 +164,7 @@ static void print_table(struct archive *archive)
 static enum exit_code list(struct options *options)
 {
     struct opened_archive opened;
-    enum exit_code code = cli_archive_open(options, options->arguments[0], &opened);
+    enum exit_code code = opened_archive_open(options, options->arguments[0], &opened);
     if (code == EXIT_CODE_OK) {
         (options_bool(options, "json") ? print_json : print_table)(opened.archive);
         fflush(stdout);
@@ -176,12 +176,12 @@ static enum exit_code list(struct options *options)
                      "it from a copy of the archive",
                      history->hole);
             if (history->damage[0] != '\0')
-                code = cli_archive_fail(&opened, history->damage);
+                code = opened_archive_fail(&opened, history->damage);
             else if (history->hole[0] != '\0')
-                code = cli_archive_fail(&opened, why);
+                code = opened_archive_fail(&opened, why);
         }
     }
-    cli_archive_close(&opened);
+    opened_archive_close(&opened);
     return code;
 }
 

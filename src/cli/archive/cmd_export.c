@@ -1,5 +1,6 @@
 /* synod archive export: writes the state at a time, a revision or a slot as an ordinary backup. */
 #include "archive/options/replay.h"
+#include "cli/archive/archive.h"
 #include "cli/backup/backup.h"
 #include "session/signals.h"
 #include "world/real.h"
@@ -243,7 +244,7 @@ static enum exit_code export_state(struct opened_archive *opened, const struct o
             print_result(options, &replayed, digests, size, bump);
     } else {
         progress_clear();
-        code = cli_archive_fail(opened, why);
+        code = opened_archive_fail(opened, why);
     }
     machine_free(replayed.machine);
     return code;
@@ -263,7 +264,7 @@ static enum exit_code run(struct options *options)
     int fd = -1;
     if (same_file(options->arguments[1], options_string(options, "key-file")))
         return cannot_write(options->arguments[1], "it is the archive's key; choose another name");
-    enum exit_code code = cli_archive_open(options, options->arguments[0], &opened);
+    enum exit_code code = opened_archive_open(options, options->arguments[0], &opened);
     if (code == EXIT_CODE_OK)
         code = create_partial(options->arguments[1], &fd);
     if (code == EXIT_CODE_OK) {
@@ -271,7 +272,7 @@ static enum exit_code run(struct options *options)
         code = export_state(&opened, options, fd);
         close(fd);
     }
-    cli_archive_close(&opened);
+    opened_archive_close(&opened);
     return code;
 }
 

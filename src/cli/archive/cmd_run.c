@@ -216,7 +216,7 @@ static enum exit_code archive(struct process *process, struct session *session)
     if (archiver_run(a, &error))
         return EXIT_CODE_OK;
     if (!a->feed.refused)
-        return cli_archive_fail(&process->opened, why);
+        return opened_archive_fail(&process->opened, why);
     print_safely(stderr, "synod archive run: %s\n", why);
     return EXIT_CODE_FAILED;
 }
@@ -236,7 +236,7 @@ static enum exit_code check_tls(struct session *session)
 static enum exit_code run_in(struct session *session, struct options *options)
 {
     struct process *process = allocated(calloc(1, sizeof *process));
-    struct cli_host *host = &session->client;
+    struct session_host *host = &session->client;
     const struct bucket_config config = {options->arguments[0], .create = true, .uncached = true,
                                          .net = &host->net, .cancelled = &process->cancelled};
     (void)uv_timer_init(&host->loop, &process->stop);
@@ -253,12 +253,12 @@ static enum exit_code run_in(struct session *session, struct options *options)
     if (code == EXIT_CODE_OK && !verify_child_init(&process->verify, options))
         code = EXIT_CODE_FAILED;
     if (code == EXIT_CODE_OK)
-        code = cli_archive_prepare(options, config, &process->opened);
+        code = opened_archive_prepare(options, config, &process->opened);
     if (code == EXIT_CODE_OK)
         code = archive(process, session);
-    cli_archive_close(&process->opened);
+    opened_archive_close(&process->opened);
     page_server_close(&process->pages);
-    cli_host_close_handles(host);
+    session_host_close_handles(host);
     free(process);
     return code;
 }

@@ -1,5 +1,6 @@
 /* synod archive verify: reads every object, and replays each history through all of its bases. */
 #include "archive/options/replay.h"
+#include "cli/archive/archive.h"
 #include "world/real.h"
 
 static const struct option flags[] = {
@@ -69,7 +70,7 @@ static enum exit_code verify_numbered(struct verification *v, uint64_t number)
     if (result == VERIFY_NO_HISTORY)
         return EXIT_CODE_OK;
     if (result != VERIFY_PASSED) {
-        (void)cli_archive_fail(&v->opened, why);
+        (void)opened_archive_fail(&v->opened, why);
         return result == VERIFY_BUCKET_DOWN ? EXIT_CODE_UNREACHABLE : EXIT_CODE_FAILED;
     }
     v->histories = arena_more(&v->arena, v->histories, v->count, sizeof verified);
@@ -126,7 +127,8 @@ static enum exit_code verify(struct verification *v)
     if (options_given(v->options, "history"))
         first = last = (uint64_t)options_number(v->options, "history");
     if (first == last && archive_history_numbered(archive, first) == NULL)
-        return cli_archive_fail(&v->opened, "there is no such history; see `synod archive list`");
+        return opened_archive_fail(&v->opened,
+                                   "there is no such history; see `synod archive list`");
     for (uint64_t number = first; number <= last; number++) {
         enum exit_code own = verify_numbered(v, number);
         code = code != EXIT_CODE_OK ? code : own;
@@ -136,8 +138,8 @@ static enum exit_code verify(struct verification *v)
     if (code != EXIT_CODE_OK)
         return code;
     if (!restorable)
-        return cli_archive_fail(&v->opened, "nothing can be restored, because there is no base: "
-                                            "check that `synod archive run` is running");
+        return opened_archive_fail(&v->opened, "nothing can be restored, because there is no base: "
+                                               "check that `synod archive run` is running");
     if (options_bool(v->options, "json"))
         print_json(v);
     return EXIT_CODE_OK;
@@ -149,12 +151,12 @@ static enum exit_code run(struct options *options)
     if (options_given(options, "from-base") && !options_given(options, "history"))
         return usage_error(options, "--from-base needs --history");
     arena_init(&v.arena, mem_system());
-    enum exit_code code = cli_archive_open(options, options->arguments[0], &v.opened);
+    enum exit_code code = opened_archive_open(options, options->arguments[0], &v.opened);
     if (code == EXIT_CODE_OK)
         code = verify(&v);
     else if (archive_is_down(v.opened.archive))
         code = EXIT_CODE_UNREACHABLE;
-    cli_archive_close(&v.opened);
+    opened_archive_close(&v.opened);
     arena_release(&v.arena);
     return code;
 }

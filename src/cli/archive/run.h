@@ -2,8 +2,8 @@
 #ifndef SYNOD_CLI_ARCHIVE_RUN_H
 #define SYNOD_CLI_ARCHIVE_RUN_H
 
-#include "archive/options/open.h"
 #include "archive/run/archiver.h"
+#include "cli/archive/archive.h"
 #include "cli/child.h"
 
 #include <sys/stat.h>

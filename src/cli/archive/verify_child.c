@@ -144,7 +144,7 @@ static void start(struct verify_process *process, uint64_t number, uint64_t base
     verify->base_slot = base_slot;
     snprintf(history, sizeof history, "--history=%" PRIu64, number);
     snprintf(slot, sizeof slot, "--from-base=%" PRIu64, base_slot);
-    arena_init(&arena, cli_mem());
+    arena_init(&arena, session_mem());
     for (const struct option *flag = archive_flags; flag->name != NULL; flag++) {
         const char *value = value_for_child(verify, flag->name);
         if (value == NULL)

@@ -2,16 +2,15 @@
 #ifndef SYNOD_CLI_BACKUP_H
 #define SYNOD_CLI_BACKUP_H
 
+#include "backup/unwrap.h"
 #include "cli/cli.h"
 #include "member/offline.h"
 #include "world/file_map.h"
+#include "world/file_sync.h"
 
 #include <limits.h>
 #include <stdlib.h>
 #include <unistd.h>
-
-/* For a count and its noun: "%" PRIu64 " key%s". */
-#define COUNTED(count) (count), (count) == 1 ? "" : "s"
 
 /* output.c: where a snapshot is written */
 struct save_output {
@@ -34,8 +33,6 @@ const char *output_sync(struct save_output *output);
 const char *output_publish(struct save_output *output);
 /* Deletes a file that was not published. */
 void output_close(struct save_output *output);
-/* Makes a file's new name durable. On failure errno gives the cause. */
-bool sync_parent(const char *path);
 
 /* save.c */
 #define UNCONFIRMED                                                                                \
@@ -84,13 +81,6 @@ const char *publish_beside(struct save_output *output, const char *stem, const c
 /* Deletes the cluster's old backups, but for `name` and the `keep` - 1 before it. `revision` is
  * that of the file `name`. */
 void series_prune(const char *directory, const char *name, int64_t keep, int64_t revision);
-
-/* unwrap.c. If the file with these bytes comes from `consul snapshot save`, points `bytes` at the
- * backup in it. Returns NULL, or what is wrong. The caller frees `*ret_memory` if it was set. */
-const char *unwrap_backup(const char *path, struct bytes *bytes, void **ret_memory);
-/* Maps, unwraps and opens a file, which stays in memory. `error` names the file. */
-bool backup_file_open(const char *path, bool unchecked, struct database *ret_database,
-                      struct text *error);
 
 /* The warnings of a restore or a recovery about moved prefixes. See shard_referrals. */
 void warn_of_shards(const char *referrals);

@@ -104,19 +104,6 @@ const char *output_sync(struct save_output *output)
     return synced ? NULL : strerror(errno);
 }
 
-/* Some file systems cannot sync a directory, which is no reason to fail. */
-bool sync_parent(const char *path)
-{
-    char *copy = allocated(strdup(path));
-    int directory = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool synced = directory < 0 || fsync(directory) == 0 || errno == EINVAL || errno == ENOTSUP ||
-                  errno == EBADF;
-    if (directory >= 0)
-        close(directory);
-    free(copy);
-    return synced;
-}
-
 const char *output_publish(struct save_output *output)
 {
     const char *path = output->path;

@@ -103,7 +103,7 @@ struct bench_lane {
 struct bench {
     /* Set by the caller; all other fields start as zero. */
     struct bench_config config;
-    struct cli_host *client; /* logged in if necessary; not reusable afterwards */
+    struct session_host *client; /* logged in if necessary; not reusable afterwards */
     const struct grpc_endpoint *endpoints;
     size_t endpoints_count;
 

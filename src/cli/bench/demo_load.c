@@ -16,7 +16,7 @@ struct put_figures demo_puts(struct demo *demo, size_t first, size_t count,
                              struct bench_config load)
 {
     struct grpc_endpoint endpoints[DEMO_MEMBERS_MAX];
-    struct cli_host host;
+    struct session_host host;
     if (demo->failure[0] != '\0')
         return (struct put_figures){0};
     for (size_t i = 0; i < count; i++)
@@ -31,14 +31,14 @@ struct put_figures demo_puts(struct demo *demo, size_t first, size_t count,
     struct bench bench = {
         .config = load, .client = &host, .endpoints = endpoints, .endpoints_count = count};
     const struct histogram *puts = &bench.series[SERIES_WRITE];
-    cli_host_init(&host, NULL);
+    session_host_init(&host, NULL);
     if (!bench_run(&bench) || puts->count == 0 || bench.interrupted)
         demo_fail(demo, "%s: puts through %s failed: %s", demo->engine, demo->members[first].name,
                   failure_cause(&bench));
     else if (puts->count <= load.connections * load.streams)
         fprintf(stderr, "%s: too few puts through %s for a reliable figure; raise --duration\n",
                 demo->engine, demo->members[first].name);
-    cli_host_release(&host);
+    session_host_release(&host);
     demo->interrupted |= bench.interrupted;
     return (struct put_figures){.per_second = (double)puts->count * 1e9 /
                                               (double)(bench.ended_ns - bench.started_ns),

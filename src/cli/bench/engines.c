@@ -148,9 +148,9 @@ static bool measure_loads(struct race *race, struct figures *measured)
 static double scrape(struct demo *demo, const char *name)
 {
     const struct http_client_request get = {bytes_text("GET"), .target = bytes_text("/metrics")};
-    struct cli_host host;
+    struct session_host host;
     double sum = 0;
-    cli_host_init(&host, NULL);
+    session_host_init(&host, NULL);
     for (size_t i = 0; i < demo->count; i++) {
         struct http_client client = {&host.net, demo->members[i].endpoint.url,
                                      .options.body_max = METRICS_BYTES_MAX};
@@ -170,7 +170,7 @@ static double scrape(struct demo *demo, const char *name)
             demo_fail(demo, "cannot read the metrics of %s", demo->members[i].name);
         http_client_release(&client);
     }
-    cli_host_release(&host);
+    session_host_release(&host);
     return sum;
 }
 

@@ -189,10 +189,10 @@ static enum exit_code run(struct session *session, const struct options *options
     size_t members = session->endpoints_count;
     ensure(members > 0);
     int64_t first_lease = (int64_t)(uv_hrtime() << 16 & INT64_MAX) + 1;
-    struct grpc_connection *connections = mem_zero(cli_mem(), members * sizeof *connections);
+    struct grpc_connection *connections = mem_zero(session_mem(), members * sizeof *connections);
     c.session = session;
     c.count = (size_t)options_number(options, "waiters") + 1;
-    c.all = mem_zero(cli_mem(), c.count * sizeof *c.all);
+    c.all = mem_zero(session_mem(), c.count * sizeof *c.all);
     snprintf(c.name, sizeof c.name, "bench/lock-%" PRIx64, (uint64_t)first_lease);
     rpc_init(&c.rpc);
     for (size_t i = 0; i < members; i++) {
@@ -219,8 +219,8 @@ static enum exit_code run(struct session *session, const struct options *options
     for (size_t i = 0; i < c.count; i++)
         rpc_release(&c.all[i].rpc);
     rpc_release(&c.rpc);
-    mem_free(cli_mem(), c.all, c.count * sizeof *c.all);
-    mem_free(cli_mem(), connections, members * sizeof *connections);
+    mem_free(session_mem(), c.all, c.count * sizeof *c.all);
+    mem_free(session_mem(), connections, members * sizeof *connections);
     return good ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 

@@ -166,7 +166,7 @@ static bool open_lanes(struct bench *bench)
     }
     uint64_t limit = uv_hrtime() + CONNECT_LIMIT_NS;
     while (ready < count && hopeless < count && uv_hrtime() < limit && !bench->interrupted) {
-        cli_host_poll_transport(bench->client);
+        session_host_poll_transport(bench->client);
         ready = hopeless = 0;
         for (size_t i = 0; i < count; i++) {
             ready += bench->lanes[i].connection.state == GRPC_READY;
@@ -197,7 +197,7 @@ static void run_phase(struct bench *bench, enum bench_phase phase, uint64_t limi
     on_pace(&bench->pace);
     for (double share = 0;
          (share < 1 || needs_success(bench)) && !bench->interrupted && !bench->stalled;) {
-        cli_host_poll_transport(bench->client);
+        session_host_poll_transport(bench->client);
         uint64_t now = bench->ended_ns = uv_hrtime();
         bench->stalled = now > bench->progress_ns + STALL_LIMIT_NS;
         share = phase_goal(bench) == UINT64_MAX
@@ -215,7 +215,7 @@ static void run_phase(struct bench *bench, enum bench_phase phase, uint64_t limi
 /* False once the watchers have received nothing for that long. A server may be behind with them. */
 static bool await_watchers(struct bench *bench, uint64_t since, uint64_t timeout_ns)
 {
-    cli_host_poll_transport(bench->client);
+    session_host_poll_transport(bench->client);
     return uv_hrtime() < (bench->event_last_ns > since ? bench->event_last_ns : since) + timeout_ns;
 }
 
@@ -261,21 +261,21 @@ bool bench_run(struct bench *bench)
 {
     uint64_t pace_ms = bench->config.rate != 0 ? 1 : 10;
     size_t size = bench->config.value_size + VALUES_SLACK;
-    arena_init(&bench->memory, cli_mem());
-    arena_init(&bench->message, cli_mem());
+    arena_init(&bench->memory, session_mem());
+    arena_init(&bench->message, session_mem());
     bench->prng = prng_seed(bench->config.seed);
     bench->value = arena_alloc(&bench->memory, size);
     for (size_t i = 0; i < size; i++)
         bench->value[i] = (uint8_t)('a' + prng_below(&bench->prng, 26));
     uv_timer_init(&bench->client->loop, &bench->pace);
     uv_timer_start(&bench->pace, on_pace, pace_ms, pace_ms);
-    cli_host_catch(bench->client, &bench->interrupt, SIGINT, &bench->interrupted);
+    session_host_catch(bench->client, &bench->interrupt, SIGINT, &bench->interrupted);
     bool connected = open_lanes(bench);
     if (connected)
         run_phases(bench);
     for (size_t i = 0; i < bench->config.connections; i++)
         grpc_connection_close(&bench->lanes[i].connection);
-    cli_host_close_handles(bench->client);
+    session_host_close_handles(bench->client);
     arena_release(&bench->message);
     arena_release(&bench->memory);
     return connected;

@@ -283,7 +283,7 @@ static void connect_next(struct load *load)
 {
     const struct load_target *target = load->target;
     const struct net_address *url = &target->endpoints[load->count % target->endpoints_count].url;
-    struct cli_host *client = &load->session->client;
+    struct session_host *client = &load->session->client;
     if (url->tls && grpc_client_tls(client->grpc) == NULL) {
         fail(load, EXIT_CODE_USAGE, bytes_text(client->grpc->tls_problem));
         return;
@@ -291,8 +291,8 @@ static void connect_next(struct load *load)
     struct connection *c = &load->connections[load->count++];
     *c = (struct connection){.load = load, .id = "0"};
     dial_open(&c->dial, client, url, client->grpc->tls);
-    buffer_init(&c->out.bytes, cli_mem(), INT32_MAX);
-    buffer_init(&c->ids.bytes, cli_mem(), INT32_MAX);
+    buffer_init(&c->out.bytes, session_mem(), INT32_MAX);
+    buffer_init(&c->ids.bytes, session_mem(), INT32_MAX);
     if (target->login.name[0] != '\0')
         COMMAND(c, 0, "AUTH", target->login.name, target->login.password);
     COMMAND(c, 0, "PING");
@@ -359,20 +359,20 @@ static enum exit_code load_run(struct session *session, const struct load_config
     size_t size = (config->publishers + config->consumers) * sizeof(struct connection);
     struct load load = {.session = session, .config = config, .target = target};
     snprintf(load.name, sizeof load.name, "bench/%llx", (unsigned long long)uv_hrtime());
-    load.connections = mem_alloc(cli_mem(), size);
-    load.value = memset(mem_alloc(cli_mem(), config->value_size), 'x', config->value_size);
+    load.connections = mem_alloc(session_mem(), size);
+    load.value = memset(mem_alloc(session_mem(), config->value_size), 'x', config->value_size);
     uv_timer_init(loop, &load.pace);
     uv_timer_start(&load.pace, on_pace, 1, config->rate != 0 ? 1 : 10);
-    cli_host_catch(&session->client, &load.interrupt, SIGINT, &load.interrupted);
+    session_host_catch(&session->client, &load.interrupt, SIGINT, &load.interrupted);
     run_phases(&load);
     for (struct connection *c = load.connections; c < load.connections + load.count; c++) {
         dial_close(&c->dial);
         buffer_release(&c->out.bytes);
         buffer_release(&c->ids.bytes);
     }
-    cli_host_close_handles(&session->client);
-    mem_free(cli_mem(), load.connections, size);
-    mem_free(cli_mem(), load.value, config->value_size);
+    session_host_close_handles(&session->client);
+    mem_free(session_mem(), load.connections, size);
+    mem_free(session_mem(), load.value, config->value_size);
     return load.code;
 }
 

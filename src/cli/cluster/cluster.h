@@ -15,8 +15,6 @@ struct membership {
 const Etcdserverpb__Member *membership_find(const struct membership *list, const char *text);
 /* Leader priority: 1 by default, 0 for a witness, which leads only if no other member can. */
 int32_t member_rank(const Etcdserverpb__Member *member);
-/* Its name; or its ID, if it has never started and so has no name. */
-void member_label(const Etcdserverpb__Member *member, struct text *out);
 
 uint32_t membership_voters(const struct membership *list);
 /* "3 members: the cluster tolerates 1 failure", as the monitor says in this status document.
@@ -55,8 +53,8 @@ void serve_command_print(const struct serve_command *command, FILE *out);
 void quorum_show(const struct quorum_system *system, const char *const *names, uint32_t count,
                  bool json);
 
-/* The RPCs behind `synod member engine`, `quorum` and `acks`. */
-extern const struct rpc_method rpc_change, rpc_agreement;
+/* The RPC behind `synod member engine`, `quorum` and `acks`. */
+extern const struct rpc_method rpc_change;
 extern const struct option member_change_flags[];
 /* Runs `synod member add`, `promote`, `remove`, `update` or `rank`, as the first argument says, or
  * prints a usage error. */

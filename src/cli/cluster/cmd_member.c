@@ -57,8 +57,6 @@ static const struct options_spec spec = {
     .tables = {member_change_flags, flags, session_flags},
 };
 
-const struct rpc_method rpc_agreement = {"/synod.Cluster/Agreement",
-                                         &synod__agreement_response__descriptor, NULL};
 const struct rpc_method rpc_change = {
     "/synod.Cluster/Change", &synod__agreement_response__descriptor, "synod member engine"};
 

@@ -25,14 +25,6 @@ int32_t member_rank(const Etcdserverpb__Member *member)
     return member->synod_rank + RANK_DEFAULT;
 }
 
-void member_label(const Etcdserverpb__Member *member, struct text *out)
-{
-    if (member->name[0] != '\0')
-        text_add(out, member->name);
-    else
-        text_hex(out, member->id);
-}
-
 void json_members(struct json *json, const char *key, const struct membership *list,
                   const char *const *states)
 {

@@ -205,7 +205,7 @@ static enum exit_code token_list(struct session *session, const char *user)
     size_t count = 0;
     struct arena arena;
     enum exit_code code;
-    arena_init(&arena, cli_mem());
+    arena_init(&arena, session_mem());
     request.user = pb_text(user != NULL ? user : "");
     while ((code = session_call(session, &rpc_token_list, &request.base)) == EXIT_CODE_OK) {
         Synod__V1__ListTokensResponse *page = session_take_response(session);

@@ -317,7 +317,7 @@ bool demo_open(struct demo *demo, unsigned port, const char *directory, bool rel
             relay_run(demo->relay, listener, m->peer_port);
         close(listener);
     }
-    cli_host_init(&demo->client, NULL);
+    session_host_init(&demo->client, NULL);
     for (size_t i = 0; i < COUNT_OF(signals); i++) {
         uv_signal_init(&demo->client.loop, &demo->signals[i]);
         demo->signals[i].data = demo;
@@ -351,6 +351,6 @@ bool demo_close(struct demo *demo)
         nftw(demo->directory, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
     if (demo->relay != NULL)
         munmap(demo->relay, sizeof *demo->relay);
-    cli_host_release(&demo->client);
+    session_host_release(&demo->client);
     return held;
 }

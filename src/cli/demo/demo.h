@@ -54,7 +54,7 @@ struct demo {
     uint64_t write_slack_ms; /* added to the timeout of a write */
     bool quiet;
 
-    struct cli_host client;
+    struct session_host client;
     uv_signal_t signals[3];
     struct demo_member members[DEMO_MEMBERS_MAX];
     struct demo_member *leader; /* on which they last agreed */

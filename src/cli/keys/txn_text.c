@@ -263,7 +263,7 @@ bool txn_text_parse(struct txn_text *txn, char *text, size_t size)
 {
     size_t lines = 1;
     *txn = (struct txn_text){.request = ETCDSERVERPB__TXN_REQUEST__INIT};
-    arena_init(&txn->arena, cli_mem());
+    arena_init(&txn->arena, session_mem());
     for (size_t i = 0; i < size; i++)
         lines += text[i] == '\n' ? 1 : 0;
     txn->request.compare = arena_alloc(&txn->arena, lines * sizeof *txn->request.compare);

@@ -17,7 +17,7 @@ static enum exit_code read_queue(struct session *session, struct bytes name, int
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     struct arena arena;
-    arena_init(&arena, cli_mem());
+    arena_init(&arena, session_mem());
     struct key_range line = lock_keys(&arena, name);
     request.key = pb_bytes(line.key);
     request.range_end = pb_bytes(line.end);
@@ -205,7 +205,7 @@ enum exit_code show_barrier(struct session *session, const char *name)
     if (code != EXIT_CODE_OK)
         return code;
     uint64_t phase = read->n_kvs == 0 ? 1 : barrier_phase_of(bytes_pb(read->kvs[0]->value));
-    arena_init(&arena, cli_mem());
+    arena_init(&arena, session_mem());
     struct bytes prefix = barrier_arrivals(&arena, bytes_text(name), phase).key;
     code = read_queue(session, bytes_of(prefix.data, prefix.size - 1),
                       read->n_kvs == 0 ? INT64_MAX : read->kvs[0]->mod_revision,

@@ -3,33 +3,9 @@
 #include "cli/status/may_stop.h"
 
 #include "net/http/client.h"
+#include "roster/may_stop.h"
 
 #define DOCUMENT_MAX ((size_t)1 << 20)
-
-static const json_t *own_entry(const json_t *document)
-{
-    return status_member(document, field_id(document, "member"));
-}
-
-bool may_stop(const json_t *document)
-{
-    const json_t *entry = own_entry(document);
-    return entry == NULL || json_is_true(json_object_get(entry, "may_stop"));
-}
-
-const json_t *status_member_named(const json_t *document, const char *name)
-{
-    size_t i = 0;
-    while (status_member_at(document, i) != NULL &&
-           strcmp(field_text(status_member_at(document, i), "name"), name) != 0)
-        i++;
-    return status_member_at(document, i);
-}
-
-bool may_stop_other(const json_t *document, const char *name)
-{
-    return json_is_true(json_object_get(status_member_named(document, name), "may_stop"));
-}
 
 /* NULL after a message. */
 static json_t *fetch(struct session *session)
@@ -73,7 +49,7 @@ enum exit_code may_stop_ask(struct session *session, const struct options *optio
     if (document == NULL)
         return EXIT_CODE_UNREACHABLE;
     bool may = may_stop(document);
-    const char *name = field_text(own_entry(document), "name");
+    const char *name = field_text(status_member(document, field_id(document, "member")), "name");
     const char *headline = field_text(json_object_get(document, "verdict"), "text");
     if (session->json) {
         json_t *answer = json_pack("{ss sb ss}", "name", name, "may_stop", may, "text", headline);

@@ -3,7 +3,7 @@
 #include "cli/status/survey.h"
 
 #include "base/unicode.h"
-#include "migrate/shard/shard.h"
+#include "migrate/migrate.h"
 
 #include <stdlib.h>
 #include <synod_shard.pb-c.h>
@@ -11,7 +11,7 @@
 static json_t *escaped(struct bytes bytes)
 {
     struct buffer text;
-    buffer_init(&text, cli_mem(), SIZE_MAX / 2);
+    buffer_init(&text, session_mem(), SIZE_MAX / 2);
     buffer_escaped(&text, bytes);
     json_t *string = json_stringn(text.size > 0 ? (const char *)text.data : "", text.size);
     buffer_release(&text);

@@ -256,8 +256,8 @@ enum exit_code stream_show(struct session *session, const struct options *option
 {
     struct view v = {
         .session = session, .options = options, .live = options_bool(options, "watch")};
-    map_init(&v.trends, cli_mem());
-    arena_init(&v.arena, cli_mem());
+    map_init(&v.trends, session_mem());
+    arena_init(&v.arena, session_mem());
     enum exit_code code = show_once(&v);
     for (bool again = v.live && code != EXIT_CODE_UNREACHABLE; again && code != EXIT_CODE_FAILED;) {
         for (uint64_t end = uv_hrtime() + REFRESH_MS * MILLISECOND; uv_hrtime() < end;)

@@ -221,7 +221,7 @@ static void worker_run(struct worker *w)
     uint64_t look_ms = 0;
     uv_timer_init(loop, &guard);
     uv_timer_start(&guard, on_guard, GRPC_TICK_MS, GRPC_TICK_MS);
-    cli_host_catch(&w->session->client, &child, SIGCHLD, &ended);
+    session_host_catch(&w->session->client, &child, SIGCHLD, &ended);
     for (bool busy = true; busy; uv_run(loop, UV_RUN_ONCE)) {
         bool idle = true;
         busy = false;
@@ -236,7 +236,7 @@ static void worker_run(struct worker *w)
             look_ms = uv_now(loop) + DRAIN_LOOK_MS;
         }
     }
-    cli_host_close_handles(&w->session->client);
+    session_host_close_handles(&w->session->client);
 }
 
 enum exit_code stream_work(struct session *session, const struct options *options)

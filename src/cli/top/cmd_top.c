@@ -100,7 +100,7 @@ static void draw(const struct top_poll *poll, const struct options *options, enu
 static void run_live(struct top_poll *poll, const struct options *options, enum top_list list)
 {
     static const char list_keys[] = {'c', 'u', 'p', 's', 'o'}; /* in the order of enum top_list */
-    struct cli_host *host = &poll->session->client;
+    struct session_host *host = &poll->session->client;
     uint64_t asked_ns = uv_hrtime();
     bool paused = false;
     bool frame_due = false;

@@ -49,24 +49,24 @@ static void return_terminal(void)
     (void)tcsetattr(STDIN_FILENO, TCSANOW, &screen.original);
 }
 
-void screen_open(struct cli_host *host)
+void screen_open(struct session_host *host)
 {
     static char buffer[64 * 1024]; /* one write for each frame, so that it does not flicker */
     uv_signal_t *handle = screen.handles;
     for (size_t i = 0; i < COUNT_OF(ending_signals); i++)
-        cli_host_catch(host, handle++, ending_signals[i], &screen.ended);
-    cli_host_catch(host, handle++, SIGTSTP, &screen.suspended);
-    cli_host_catch(host, handle++, SIGCONT, &screen.continued);
-    cli_host_catch(host, handle, SIGWINCH, &screen.resized);
+        session_host_catch(host, handle++, ending_signals[i], &screen.ended);
+    session_host_catch(host, handle++, SIGTSTP, &screen.suspended);
+    session_host_catch(host, handle++, SIGCONT, &screen.continued);
+    session_host_catch(host, handle, SIGWINCH, &screen.resized);
     setvbuf(stdout, buffer, _IOFBF, sizeof buffer);
     (void)tcgetattr(STDIN_FILENO, &screen.original);
     take_terminal();
 }
 
-void screen_close(struct cli_host *host)
+void screen_close(struct session_host *host)
 {
     return_terminal();
-    cli_host_close_handles(host);
+    session_host_close_handles(host);
 }
 
 int screen_key(void)

@@ -114,8 +114,8 @@ struct top_window screen_window(void);
 /* Can the live view run here? */
 bool screen_available(void);
 /* Switches to the alternate screen, until screen_close. */
-void screen_open(struct cli_host *host);
-void screen_close(struct cli_host *host);
+void screen_open(struct session_host *host);
+void screen_close(struct session_host *host);
 /* The next key, without waiting: 0 if there is none, 'q' after a signal that ends the program, and
  * SCREEN_REDRAW after a resize or a suspension. */
 int screen_key(void);

@@ -10,9 +10,9 @@
 #ifndef SYNOD_DEPLOY_APPLY_APPLY_H
 #define SYNOD_DEPLOY_APPLY_APPLY_H
 
-#include "cli/cli.h"
 #include "deploy/apply/history.h"
 #include "deploy/apply/plan.h"
+#include "session/session.h"
 
 #include <limits.h>
 

@@ -41,7 +41,8 @@ static bool read_previous(struct apply *apply, const char *path)
         fclose(file);
     if (error != 0)
         return text_fail(&apply->why, "--previous: cannot read %s: %s", path, strerror(error));
-    if (description_parse(path, bytes_of(data, size), &previous, &apply->why)) {
+    if (description_parse(path, bytes_of(data, size), apply->description.serve, &previous,
+                          &apply->why)) {
         lines_add(&apply->arena, &apply->checkout.previous, text_hash_of(&previous, &apply->round));
         know_stamp(apply, description_stamp(&previous, &apply->arena));
     } else {

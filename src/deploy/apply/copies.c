@@ -168,7 +168,7 @@ void copies_write_folder(struct apply *apply, const char *folder)
 {
     char error[2 * PATH_MAX];
     struct init init = {.directory = apply->directory, .error = text_of(error, sizeof error)};
-    arena_init(&init.arena, cli_mem());
+    arena_init(&init.arena, session_mem());
     if (apply->copies.text != NULL &&
         !init_write(&init, init_format(&init, "%s/applied", folder), apply->copies.text, 0600))
         print_safely(stderr, "synod apply: warning: %s. That host does not get the record.\n",

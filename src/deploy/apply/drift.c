@@ -223,7 +223,7 @@ const char *drift_directory(struct apply *apply)
     struct init init = {0};
     if (apply->description.recorded[RECORDED_TOKEN].text == NULL)
         return NULL;
-    arena_init(&init.arena, cli_mem());
+    arena_init(&init.arena, session_mem());
     const char *word = arena_print(&apply->round, "%s%s", apply->directory[0] == '-' ? "./" : "",
                                    init_quote(&init, apply->directory));
     arena_release(&init.arena);
@@ -251,7 +251,7 @@ void drift_note(struct apply *apply)
         .stamp = description_stamp(description, &apply->round),
         .stamps = record_lines(apply, "stamp"),
     };
-    arena_init(&survey.init.arena, cli_mem());
+    arena_init(&survey.init.arena, session_mem());
     for (size_t i = 0; i < description->members_count; i++)
         survey_member(&survey, i);
     if (description->archive.text != NULL)

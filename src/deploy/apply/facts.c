@@ -77,7 +77,7 @@ static void add_settings(struct facts *facts, struct arena *arena, const struct 
     if (d->client_certificates)
         ADD(FACT_SETTING, "%s", "client-certificates: true");
     for (size_t i = 0; i < d->settings_count; i++) {
-        const char *line = description_setting(&d->settings[i], arena);
+        const char *line = description_setting(d, &d->settings[i], arena);
         if (line != NULL)
             ADD(FACT_SETTING, "setting %s", line);
     }

@@ -3,7 +3,7 @@
  * must hold when the new values name a wrong Secret. */
 #include "deploy/apply/apply.h"
 
-#include "cli/status/may_stop.h"
+#include "roster/may_stop.h"
 
 #include <errno.h>
 #include <netdb.h>

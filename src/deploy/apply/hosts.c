@@ -1,7 +1,7 @@
 /* What `synod apply` asks of each host directly: its state, and a bootstrap. */
 #include "deploy/apply/apply.h"
 
-#include "cli/status/may_stop.h"
+#include "roster/may_stop.h"
 
 #include "synod.pb-c.h"
 

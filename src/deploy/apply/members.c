@@ -1,8 +1,6 @@
 /* The membership for `synod apply`: reads it, and carries out the steps that plan.c chooses. */
 #include "deploy/apply/checkout.h"
 
-#include "cli/cluster/cluster.h"
-
 #include "synod.pb-c.h"
 
 #include <strings.h>

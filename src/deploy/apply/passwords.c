@@ -115,7 +115,7 @@ void passwords_try(struct apply *apply, const bool *exists)
     }
     for (size_t i = 0; i < trial->lanes_count; i++)
         grpc_connection_close(&trial->lanes[i]);
-    cli_host_close_handles(&apply->session.client);
+    session_host_close_handles(&apply->session.client);
     free(trial);
 }
 

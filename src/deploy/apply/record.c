@@ -15,7 +15,7 @@
 #include "deploy/apply/apply.h"
 
 #include "base/unicode.h"
-#include "cli/backup/backup.h"
+#include "world/file_sync.h"
 
 #include <errno.h>
 #include <fcntl.h>

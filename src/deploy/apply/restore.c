@@ -9,13 +9,14 @@
  */
 #include "deploy/apply/restore.h"
 
-#include "cli/backup/backup.h"
+#include "backup/unwrap.h"
 #include "deploy/apply/checkout.h"
 #include "deploy/apply/copies.h"
 #include "deploy/apply/remote.h"
 #include "deploy/apply/rollout.h"
 #include "deploy/apply/ssh.h"
 #include "deploy/init.h"
+#include "member/offline.h"
 #include "net/http/client.h"
 
 #define RECORD_KIND "restore"
@@ -127,11 +128,11 @@ static void read_metrics(struct restore *r, size_t index)
     char error[400];
     struct text url = text_of(buffer, sizeof buffer);
     struct grpc_endpoint endpoint;
-    struct cli_host host;
+    struct session_host host;
     text_url(&url, "http", description->members[index].host, description->metrics_port);
     if (!grpc_endpoint_parse(buffer, false, &endpoint, error, sizeof error))
         return;
-    cli_host_init(&host, NULL);
+    session_host_init(&host, NULL);
     struct http_client client = {&host.net, endpoint.url, .options.body_max = METRICS_BYTES_MAX};
     const struct http_reply *reply = http_client_fetch(&client, &get, ASK_TIMEOUT_MS);
     for (struct bytes rest = buffer_bytes(&reply->body); rest.size > 0;) {
@@ -145,7 +146,7 @@ static void read_metrics(struct restore *r, size_t index)
         r->running |= (member_set)1 << index;
     }
     http_client_release(&client);
-    cli_host_release(&host);
+    session_host_release(&host);
 }
 
 /* A member that the description lacks cannot be stopped, and would go on serving the old data. */

@@ -2,49 +2,10 @@
  * points into the message. A small message that would expand to a large structure is rejected
  * before that structure is allocated. */
 #include "front/etcd/handler.h"
+#include "protobuf/fields.h"
 
 /* The memory limit for one decoded transaction, unless --max-txn-ops needs more without nesting. */
 #define UNFOLDED_BYTES_MAX ((size_t)32 * 1024 * 1024)
-
-/* --- Fields -----------------------------------------------------------------------------------*/
-
-/* What a field becomes. */
-enum kind {
-    KIND_UNKNOWN, /* skipped */
-    KIND_BYTES,
-    KIND_I64,
-    KIND_ENUM,
-    KIND_BOOL,
-};
-
-/* Where a message's field is stored. Arrays of these are indexed by field number. */
-struct field {
-    enum kind kind;
-    size_t offset;
-};
-
-static enum status fields_read(struct bytes message, const struct field *fields, size_t count,
-                               void *into)
-{
-    struct reader r = reader_of(message);
-    struct wire_field seen;
-    while (field_next(&r, &seen)) {
-        if (seen.number >= count || fields[seen.number].kind == KIND_UNKNOWN)
-            continue;
-        enum kind kind = fields[seen.number].kind;
-        void *at = (uint8_t *)into + fields[seen.number].offset;
-        r.failed = seen.wire != (kind == KIND_BYTES ? WIRE_BYTES : WIRE_VARINT);
-        if (kind == KIND_BYTES)
-            *(struct bytes *)at = seen.content;
-        else if (kind == KIND_I64)
-            *(int64_t *)at = (int64_t)seen.value;
-        else if (kind == KIND_ENUM)
-            *(uint32_t *)at = (uint32_t)seen.value;
-        else
-            *(bool *)at = seen.value != 0;
-    }
-    return r.failed ? STATUS_INVALID : STATUS_OK;
-}
 
 /* --- Requests ---------------------------------------------------------------------------------*/
 
@@ -92,33 +53,6 @@ enum status convert_delete(struct bytes message, struct command *ret_command)
     };
     *ret_command = (struct command){.kind = COMMAND_DELETE};
     return fields_read(message, fields, COUNT_OF(fields), ret_command);
-}
-
-/* --- Records of etcd's database --------------------------------------------------------------- */
-
-enum status convert_kv(struct bytes message, struct kv *ret_kv)
-{
-    static const struct field fields[] = {
-        [1] = {KIND_BYTES, offsetof(struct kv, key)},
-        [2] = {KIND_I64, offsetof(struct kv, create_revision)},
-        [3] = {KIND_I64, offsetof(struct kv, mod_revision)},
-        [4] = {KIND_I64, offsetof(struct kv, version)},
-        [5] = {KIND_BYTES, offsetof(struct kv, value)},
-        [6] = {KIND_I64, offsetof(struct kv, lease)},
-    };
-    *ret_kv = (struct kv){.lease = 0};
-    return fields_read(message, fields, COUNT_OF(fields), ret_kv);
-}
-
-enum status convert_lease(struct bytes message, struct lease_info *ret_lease)
-{
-    static const struct field fields[] = {
-        [1] = {KIND_I64, offsetof(struct lease_info, id)},
-        [2] = {KIND_I64, offsetof(struct lease_info, ttl)},
-        [3] = {KIND_I64, offsetof(struct lease_info, remaining)},
-    };
-    *ret_lease = (struct lease_info){.id = 0};
-    return fields_read(message, fields, COUNT_OF(fields), ret_lease);
 }
 
 /* --- Transactions -----------------------------------------------------------------------------*/
@@ -251,16 +185,4 @@ enum status convert_txn(struct bytes message, uint32_t ops_max, struct arena *ar
     struct unfolding u = {
         .arena = arena, .left = (size_t)max_u64(UNFOLDED_BYTES_MAX, flat), .ops_max = ops_max};
     return txn_read(&u, message, 1, ret_command);
-}
-
-struct permission convert_permission(const Authpb__Permission *message)
-{
-    return (struct permission){{message_bytes(message->key), message_bytes(message->range_end)},
-                               (uint32_t)message->permtype};
-}
-
-bool range_is_empty(const struct key_range *range)
-{
-    bool open_end = range->end.size == 1 && range->end.data[0] == 0;
-    return range->end.size > 0 && !open_end && bytes_compare(range->key, range->end) >= 0;
 }

@@ -3,7 +3,6 @@
 #ifndef SYNOD_FRONT_ETCD_ETCD_H
 #define SYNOD_FRONT_ETCD_ETCD_H
 
-/* The version of etcd's API that clients are told. */
-#define ETCD_API_VERSION "3.6.0"
+#include "protobuf/etcd_version.h"
 
 #endif

@@ -6,6 +6,7 @@
 #include "front/etcd/etcd.h"
 #include "front/grpc/encoding.h"
 #include "front/grpc/grpc.h"
+#include "protobuf/records.h"
 #include "service/kv/local/lessor.h"
 #include "service/lock/local/locks.h"
 #include "service/users/command.h"
@@ -138,41 +139,15 @@ enum status convert_delete(struct bytes message, struct command *ret_command) MU
 enum status convert_txn(struct bytes message, uint32_t ops_max, struct arena *arena,
                         struct command *ret_command) MUST_CHECK;
 
-/* These decode records of etcd's database: a key-value pair, and a lease. */
-enum status convert_kv(struct bytes message, struct kv *ret_kv) MUST_CHECK;
-enum status convert_lease(struct bytes message, struct lease_info *ret_lease) MUST_CHECK;
-struct permission convert_permission(const Authpb__Permission *message);
-bool range_is_empty(const struct key_range *range);
-
 /* --- message.c: messages live in the arena, and borrow keys and values -------------------------*/
-
-static inline struct bytes message_bytes(ProtobufCBinaryData data)
-{
-    return bytes_of(data.data, data.len);
-}
-
-static inline ProtobufCBinaryData message_data(struct bytes bytes)
-{
-    return (ProtobufCBinaryData){bytes.size, (uint8_t *)(uintptr_t)bytes.data};
-}
 
 static inline int64_t revision_now(const struct call *call)
 {
     return store_revision(front_store(call->front));
 }
 
-/* An empty message; an array of pointers to such. */
-void *message_new(struct arena *arena, const ProtobufCMessageDescriptor *type);
-void *message_list(struct arena *arena, const ProtobufCMessageDescriptor *type, size_t count);
-struct bytes message_pack(struct arena *arena, const ProtobufCMessage *message);
-/* Borrows the key's and the value's bytes. */
-void message_kv(Mvccpb__KeyValue *into, const struct kv *kv);
 /* An array of pointers to messages of them, in the arena. */
 Mvccpb__KeyValue **message_kvs(struct arena *arena, const struct kv *kvs, size_t count);
-/* Terminated copies. */
-char **message_texts(struct arena *arena, const struct bytes *texts, size_t count);
-Authpb__Permission **message_permissions(struct arena *arena, const struct permission *all,
-                                         size_t count);
 /* The response to a range, a put, a delete or a transaction, without its outermost header. */
 ProtobufCMessage *message_result(struct arena *arena, const struct result *result);
 Etcdserverpb__TxnResponse *message_txn(struct arena *arena, const struct result *result);

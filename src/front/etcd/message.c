@@ -1,41 +1,6 @@
 /* Converts results into etcd's protobuf messages, and sends them with their response headers. */
 #include "front/etcd/handler.h"
 
-void *message_new(struct arena *arena, const ProtobufCMessageDescriptor *type)
-{
-    void *message = arena_alloc(arena, type->sizeof_message);
-    type->message_init(message);
-    return message;
-}
-
-void *message_list(struct arena *arena, const ProtobufCMessageDescriptor *type, size_t count)
-{
-    void **list = arena_alloc(arena, count * sizeof *list);
-    uint8_t *messages = arena_alloc(arena, count * type->sizeof_message);
-    for (size_t i = 0; i < count; i++) {
-        list[i] = messages + i * type->sizeof_message;
-        type->message_init(list[i]);
-    }
-    return list;
-}
-
-struct bytes message_pack(struct arena *arena, const ProtobufCMessage *message)
-{
-    uint8_t *at = arena_alloc(arena, protobuf_c_message_get_packed_size(message));
-    return bytes_of(at, protobuf_c_message_pack(message, at));
-}
-
-void message_kv(Mvccpb__KeyValue *into, const struct kv *kv)
-{
-    mvccpb__key_value__init(into);
-    into->key = message_data(kv->key);
-    into->value = message_data(kv->value);
-    into->create_revision = kv->create_revision;
-    into->mod_revision = kv->mod_revision;
-    into->version = kv->version;
-    into->lease = kv->lease;
-}
-
 Mvccpb__KeyValue **message_kvs(struct arena *arena, const struct kv *kvs, size_t count)
 {
     Mvccpb__KeyValue **pointers = arena_alloc(arena, count * sizeof(void *));
@@ -45,26 +10,6 @@ Mvccpb__KeyValue **message_kvs(struct arena *arena, const struct kv *kvs, size_t
         pointers[i] = &messages[i];
     }
     return pointers;
-}
-
-char **message_texts(struct arena *arena, const struct bytes *texts, size_t count)
-{
-    char **list = arena_alloc(arena, count * sizeof *list);
-    for (size_t i = 0; i < count; i++)
-        list[i] = arena_string(arena, texts[i]);
-    return list;
-}
-
-Authpb__Permission **message_permissions(struct arena *arena, const struct permission *all,
-                                         size_t count)
-{
-    Authpb__Permission **list = message_list(arena, &authpb__permission__descriptor, count);
-    for (size_t i = 0; i < count; i++) {
-        list[i]->permtype = (Authpb__Permission__Type)all[i].kind;
-        list[i]->key = message_data(all[i].range.key);
-        list[i]->range_end = message_data(all[i].range.end);
-    }
-    return list;
 }
 
 /* --- Headers -----------------------------------------------------------------------------------*/

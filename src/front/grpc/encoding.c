@@ -1,4 +1,4 @@
-/* gRPC's message framing, gzip, percent-encoding and timeout format, and the decoding of protobuf.
+/* gRPC's message framing, gzip, percent-encoding and timeout format.
  * All input is untrusted, so every size is bounded. */
 #include "front/grpc/encoding.h"
 
@@ -124,66 +124,4 @@ bool grpc_timeout_parse(struct bytes text, uint64_t *ret_ns)
     if (__builtin_mul_overflow(value, ns[unit - units], ret_ns))
         *ret_ns = UINT64_MAX;
     return true;
-}
-
-/* --- Protobuf ----------------------------------------------------------------------------------*/
-
-bool field_next(struct reader *r, struct wire_field *ret)
-{
-    if (r->failed || reader_left(r) == 0)
-        return false;
-    uint64_t tag = read_varint(r);
-    *ret = (struct wire_field){.number = tag >> 3, .wire = (enum wire)(tag & 7)};
-    r->failed |= ret->number == 0;
-    switch (ret->wire) {
-    case WIRE_VARINT:
-        ret->value = read_varint(r);
-        break;
-    case WIRE_FIXED64:
-        (void)read_bytes(r, 8);
-        break;
-    case WIRE_BYTES:
-        ret->content = read_sized(r);
-        break;
-    case WIRE_FIXED32:
-        (void)read_bytes(r, 4);
-        break;
-    default:
-        r->failed = true;
-    }
-    return !r->failed;
-}
-
-/* Decoding has a memory limit, because a few bytes can expand to a large structure, and a hostile
- * message can consist entirely of such bytes. */
-#define UNPACKED_BYTES_MAX ((size_t)32 * 1024 * 1024)
-
-struct budget {
-    struct arena *arena;
-    size_t left;
-};
-
-static void *budget_alloc(void *owner, size_t size)
-{
-    struct budget *budget = owner;
-    if (size > budget->left)
-        return NULL;
-    budget->left -= size;
-    return arena_alloc(budget->arena, size);
-}
-
-static void budget_free(void *owner, void *at)
-{
-    (void)owner;
-    (void)at;
-}
-
-void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *descriptor,
-                     struct bytes message)
-{
-    struct budget budget = {.arena = arena, .left = UNPACKED_BYTES_MAX};
-    ProtobufCAllocator allocator = {budget_alloc, budget_free, &budget};
-    static const uint8_t nothing[1];
-    const uint8_t *data = message.size > 0 ? message.data : nothing;
-    return protobuf_c_message_unpack(descriptor, &allocator, message.size, data);
 }

@@ -1,8 +1,9 @@
-/* The encodings of messages: gRPC framing, protobuf and JSON. None of this uses a connection. */
+/* The encodings of messages: gRPC framing and JSON. None of this uses a connection. */
 #ifndef SYNOD_FRONT_GRPC_ENCODING_H
 #define SYNOD_FRONT_GRPC_ENCODING_H
 
 #include "base/base.h"
+#include "protobuf/protobuf.h"
 
 #include <jansson.h>
 #include <protobuf-c/protobuf-c.h>
@@ -57,30 +58,6 @@ void framing_header_store(uint8_t at[FRAMING_HEADER_SIZE], uint32_t size);
 size_t percent_encode(const char *text, char *at, size_t size);
 /* The value of a grpc-timeout header in nanoseconds; false if it is not one. */
 bool grpc_timeout_parse(struct bytes text, uint64_t *ret_ns);
-
-/* --- Protobuf ----------------------------------------------------------------------------------*/
-
-/* Fields of an encoded protobuf message, one by one, read in place. */
-
-enum wire {
-    WIRE_VARINT = 0,
-    WIRE_FIXED64 = 1,
-    WIRE_BYTES = 2,
-    WIRE_FIXED32 = 5,
-};
-
-struct wire_field {
-    uint64_t number;
-    enum wire wire;
-    uint64_t value;
-    struct bytes content;
-};
-
-/* False at the end, and for malformed input, which sets r->failed. */
-bool field_next(struct reader *r, struct wire_field *ret);
-/* Decodes a message. NULL: it is malformed, or would need more than 32 MiB. */
-void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *descriptor,
-                     struct bytes message);
 
 /* --- JSON --------------------------------------------------------------------------------------*/
 

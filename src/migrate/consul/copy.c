@@ -4,10 +4,10 @@
  * back and compared.
  *
  * A write whose outcome is unknown ends the import. */
-#include "cli/keys/keys.h"
 #include "migrate/consul/source.h"
 #include "migrate/copy/guard.h"
 #include "migrate/copy/record.h"
+#include "session/copying.h"
 
 #include <openssl/sha.h>
 #include <synod_consul.pb-c.h>
@@ -353,7 +353,7 @@ static void read_listed(struct copy *c,
 static bool run_round(struct copy *c)
 {
     struct import *import = c->import;
-    struct keyspace *names = keyspace_new(cli_mem());
+    struct keyspace *names = keyspace_new(session_mem());
     raise_index(c);
     delete_unlisted(c);
     read_listed(c, copy_entry);
@@ -452,7 +452,7 @@ static void check_entry(struct copy *c, const struct consul_entry *entry)
 /* A key that could not be read was deleted meanwhile, unless it is still listed. */
 static void check_missed(struct copy *c)
 {
-    struct keyspace *names = keyspace_new(cli_mem());
+    struct keyspace *names = keyspace_new(session_mem());
     uint64_t index = source_list(&c->source, names);
     if (index == c->import->zxid && keyspace_get(names, c->missed, &(struct bytes){0}))
         check_finding(c->import, FINDING_PROBLEM, "unreadable", UNREADABLE, QUOTED(c->missed));
@@ -514,7 +514,7 @@ static void check_source(struct copy *c)
     if (import->check.only || !import->replaces || import->check.problems > 0) {
         evidence->is_target = 2 * c->same_index > import->read;
     } else if (c->overtaken) {
-        struct keyspace *names = keyspace_new(cli_mem());
+        struct keyspace *names = keyspace_new(session_mem());
         struct evidence probe = {0};
         raise_index(c);
         (void)list_again(c, names, &probe);
@@ -628,10 +628,10 @@ void import_consul(struct import *import, const char *url)
     struct copy c = {.import = import};
     if (!source_open(&c.source, import, url))
         return;
-    c.names = keyspace_new(cli_mem());
-    c.stored = keyspace_new(cli_mem());
-    c.seen = keyspace_new(cli_mem());
-    arena_init(&c.entries, cli_mem());
+    c.names = keyspace_new(session_mem());
+    c.stored = keyspace_new(session_mem());
+    c.seen = keyspace_new(session_mem());
+    arena_init(&c.entries, session_mem());
     run(&c);
     arena_release(&c.entries);
     keyspace_free(c.stored);

@@ -42,7 +42,7 @@ static const struct http_reply *send_once(struct source *source, const char *pat
 {
     const char *datacenter = options_string(source->import->options, "datacenter");
     struct buffer target;
-    buffer_init(&target, cli_mem(), INT32_MAX);
+    buffer_init(&target, session_mem(), INT32_MAX);
     buffer_text(&target, path);
     append_encoded(&target, name);
     buffer_text(&target, query);
@@ -159,7 +159,7 @@ static json_t *parse(const struct http_reply *reply)
     if (root != NULL || json_error_code(&error) != json_error_numeric_overflow)
         return root;
     struct arena arena;
-    arena_init(&arena, cli_mem());
+    arena_init(&arena, session_mem());
     body = quote_long_integers(&arena, body);
     root = json_loadb((const char *)body.data, body.size, JSON_ALLOW_NUL, &error);
     arena_release(&arena);
@@ -426,7 +426,7 @@ static void check_external_nodes(struct source *source)
 {
     json_t *checks = get_list(source, "/v1/health/state/any");
     json_t *nodes = checks != NULL ? get_list(source, "/v1/catalog/nodes") : NULL;
-    struct keyspace *agents = keyspace_new(cli_mem());
+    struct keyspace *agents = keyspace_new(session_mem());
     struct bytes example = BYTES_EMPTY;
     uint64_t count = 0;
     for (size_t i = 0; i < json_array_size(checks); i++) {

@@ -104,7 +104,7 @@ static struct grants read_grants(struct copier *c, struct session *side, char *n
     struct grants grants = {.root = false};
     Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
     request.name = name;
-    buffer_init(&grants.list, cli_mem(), SIZE_MAX / 2);
+    buffer_init(&grants.list, session_mem(), SIZE_MAX / 2);
     if (copier_ask(c, side, &rpc_user, &request.base) == NULL)
         return grants;
     Etcdserverpb__AuthUserGetResponse *user = session_take_response(side);
@@ -167,7 +167,7 @@ static void compare_user(struct copier *c, enum copy_kind kind, char *name)
 {
     struct arena arena;
     char what[600];
-    arena_init(&arena, cli_mem());
+    arena_init(&arena, session_mem());
     struct grants before = read_grants(c, c->source, name, &arena);
     struct grants after = read_grants(c, c->import->session, name, &arena);
     struct check_name user = check_name(bytes_text(name));

@@ -117,9 +117,9 @@ static void add_placeholders(struct base *base)
 void copier_first_copy(struct copier *c)
 {
     struct base base = {0};
-    arena_init(&base.arena, cli_mem());
-    buffer_init(&base.older, cli_mem(), SIZE_MAX / 2);
-    buffer_init(&base.last, cli_mem(), SIZE_MAX / 2);
+    arena_init(&base.arena, session_mem());
+    buffer_init(&base.older, session_mem(), SIZE_MAX / 2);
+    buffer_init(&base.last, session_mem(), SIZE_MAX / 2);
     bool written = read_keys(c, &base);
     if (copier_good(c) && base.revision > 1)
         read_last_events(c, &base);
@@ -186,7 +186,7 @@ void copier_skip_to(struct copier *c, int64_t revision)
     struct deletions deletions;
     struct buffer list;
     deletions_init(&deletions);
-    buffer_init(&list, cli_mem(), SIZE_MAX / 2);
+    buffer_init(&list, session_mem(), SIZE_MAX / 2);
     read_difference(c, revision, &deletions, &list);
     if (copier_good(c)) {
         deletions_plan(&deletions, c->request.after, revision, &list);

@@ -25,9 +25,9 @@ void copier_init(struct copier *c, struct import *import, struct session *source
     copying_any_size(source);
     copying_any_size(import->session);
     import->session->synod->leaves_full = true;
-    buffer_init(&c->changes, cli_mem(), SIZE_MAX / 2);
+    buffer_init(&c->changes, session_mem(), SIZE_MAX / 2);
     for (size_t i = 0; i < COUNT_OF(c->identity.witnesses); i++)
-        buffer_init(&c->identity.witnesses[i].key, cli_mem(), SIZE_MAX / 2);
+        buffer_init(&c->identity.witnesses[i].key, session_mem(), SIZE_MAX / 2);
 }
 
 void copier_release(struct copier *c)
@@ -299,7 +299,7 @@ static void add_condensed(struct copier *c, const struct synod_pair *events, siz
     struct deletions deletions;
     struct buffer list;
     deletions_init(&deletions);
-    buffer_init(&list, cli_mem(), SIZE_MAX / 2);
+    buffer_init(&list, session_mem(), SIZE_MAX / 2);
     struct pages held = copier_pages(c, c->import->session, c->request.after);
     held.request.keys_only = true;
     for (const Mvccpb__KeyValue *kv; (kv = copier_next(c, &held)) != NULL;) {

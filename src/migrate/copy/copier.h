@@ -1,5 +1,5 @@
 /* Copies a range of keys from a source cluster with their revisions, by COPY commands
- * (service/kv/command.h). `synod import` and the live move of a prefix (cli/shard) share it. The
+ * (service/kv/command.h). `synod import` and the live move of a prefix (../shard) share it. The
  * mirror uses it only to read.
  *
  * Invariant, from the end of the first copy: the target at its revision equals the source at that
@@ -7,8 +7,9 @@
 #ifndef SYNOD_MIGRATE_COPY_COPIER_H
 #define SYNOD_MIGRATE_COPY_COPIER_H
 
-#include "cli/keys/keys.h"
 #include "migrate/copy/progress.h"
+#include "session/copying.h"
+#include "session/watcher.h"
 
 #include <signal.h>
 #include <synod_import.pb-c.h>

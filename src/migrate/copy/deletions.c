@@ -16,8 +16,8 @@ struct noted_key {
 
 void deletions_init(struct deletions *deletions)
 {
-    arena_init(&deletions->arena, cli_mem());
-    buffer_init(&deletions->keys, cli_mem(), SIZE_MAX / 2);
+    arena_init(&deletions->arena, session_mem());
+    buffer_init(&deletions->keys, session_mem(), SIZE_MAX / 2);
     deletions->count = 0;
 }
 

@@ -83,7 +83,7 @@ static void check_history(struct copier *c, uint64_t space)
 void preflight_sizes(struct copier *c, int64_t revision)
 {
     struct sizes sizes = {0};
-    buffer_init(&sizes.key, cli_mem(), SIZE_MAX / 2);
+    buffer_init(&sizes.key, session_mem(), SIZE_MAX / 2);
     uint64_t space = check_free_space(c->import);
     measure(c, revision, false, &sizes);
     uint64_t plain = sizes.stored;

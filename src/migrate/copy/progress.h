@@ -2,7 +2,7 @@
 #ifndef SYNOD_MIGRATE_COPY_PROGRESS_H
 #define SYNOD_MIGRATE_COPY_PROGRESS_H
 
-#include "cli/cli.h"
+#include "session/session.h"
 
 #include <synod_tree.pb-c.h>
 

@@ -35,7 +35,7 @@ static void on_end(struct grpc_call *call, const struct grpc_status *status)
 void feed_init(struct feed *feed)
 {
     *feed = (struct feed){.end = {.code = GRPC_UNAVAILABLE, .message = "the watch has ended"}};
-    buffer_init(&feed->queue, cli_mem(), SIZE_MAX / 2);
+    buffer_init(&feed->queue, session_mem(), SIZE_MAX / 2);
     grpc_call_init(&feed->call);
     feed->call.on_message = on_message;
     feed->call.on_end = on_end;

@@ -172,7 +172,7 @@ size_t mover_copy_leases(struct mover *m)
     Synod__V1__ShardLeases *held = session_take_response(m->target);
     struct arena arena;
     size_t differing = 0;
-    arena_init(&arena, cli_mem());
+    arena_init(&arena, session_mem());
     if (well_formed(m, m->target, held)) {
         Synod__V1__ShardLeases wanted = m->from_etcd ? leases_of_etcd(m, &arena, list, held)
                                                      : *(const Synod__V1__ShardLeases *)list;

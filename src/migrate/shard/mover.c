@@ -77,13 +77,13 @@ void mover_init(struct mover *m, const struct options *options, struct session *
                         .source = source,
                         .target = target,
                         .prefix = prefix};
-    arena_init(&m->import.arena, cli_mem());
+    arena_init(&m->import.arena, session_mem());
     copier_init(&m->copier, &m->import, source, prefix);
     import_tick(&m->import, source);
     m->copier.moving = true;
     m->copier.source_range = m->copier.target_range = &rpc_shard_range;
     feed_init(&m->feed);
-    buffer_init(&m->named_leases, cli_mem(), NAMED_LEASES_MAX * sizeof(int64_t));
+    buffer_init(&m->named_leases, session_mem(), NAMED_LEASES_MAX * sizeof(int64_t));
     describe_target(m);
 }
 

@@ -1,8 +1,8 @@
 /* Finds prefixes that two of the clusters in --endpoints both serve. That happens when a restore
  * makes a source forget a move. The check uses the Locate RPC, which needs a login only to reveal
  * the prefix that a cluster has received. */
+#include "migrate/migrate.h"
 #include "migrate/shard/mover.h"
-#include "migrate/shard/shard.h"
 
 #include "base/unicode.h"
 

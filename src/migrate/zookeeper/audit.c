@@ -87,7 +87,7 @@ void survey_audit(struct import *import, const struct survey_source *source,
     ProtobufCBinaryData fields[SURVEY_BATCH_MAX];
     struct znode_key after = {0};
     struct arena arena;
-    arena_init(&arena, cli_mem());
+    arena_init(&arena, session_mem());
     request.subtree = pb_bytes(import->path);
     while ((list = survey_read_nodes(import, &request)) != NULL && list->n_nodes > 0) {
         size_t count = (size_t)min_u64(list->n_nodes, SURVEY_BATCH_MAX);

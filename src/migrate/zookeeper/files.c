@@ -1,6 +1,5 @@
 /* Imports from the directories of a stopped ZooKeeper: the newest intact snapshot, and the logs
  * after it. Everything is read and checked before anything is written. */
-#include "cli/cli.h"
 #include "migrate/copy/check.h"
 #include "migrate/zookeeper/decompress.h"
 #include "migrate/zookeeper/image.h"
@@ -52,7 +51,7 @@ static void list(struct keyspace *found, const char *directory, const char *insi
 
 static struct keyspace *find(const char *directory, const char *prefix)
 {
-    struct keyspace *found = keyspace_new(cli_mem());
+    struct keyspace *found = keyspace_new(session_mem());
     list(found, directory, "/", prefix);
     list(found, directory, "/version-2/", prefix);
     return found;
@@ -74,7 +73,7 @@ static bool load(struct files *f, const struct row *file,
 {
     struct bytes bytes;
     struct buffer plain;
-    buffer_init(&plain, cli_mem(), DECOMPRESSED_BYTES_MAX);
+    buffer_init(&plain, session_mem(), DECOMPRESSED_BYTES_MAX);
     const char *problem =
         file_map(path_of(file), &bytes) ? decompress(&bytes, &plain) : strerror(errno);
     if (problem == NULL)
@@ -140,7 +139,7 @@ static const char *load_all(struct files *f, const char *directory)
     bool more = keyspace_seek_before(f->snapshots, bytes_text("\377"), &snapshot);
     for (; more; more = keyspace_prev(&snapshot)) {
         image_release(&f->image);
-        image_init(&f->image, cli_mem(), zxid_of(&snapshot));
+        image_init(&f->image, session_mem(), zxid_of(&snapshot));
         if (load(f, &snapshot, image_snapshot))
             break;
     }
@@ -221,8 +220,8 @@ void import_files(struct import *import, const char *directory)
         .grace_ms = (uint32_t)((uint64_t)options_duration_ns(options, "grace") / MILLISECOND)};
     struct znode_key key;
     struct bytes node;
-    image_init(&f.image, cli_mem(), 0);
-    buffer_init(&f.decompressed, cli_mem(), SIZE_MAX / 2);
+    image_init(&f.image, session_mem(), 0);
+    buffer_init(&f.decompressed, session_mem(), SIZE_MAX / 2);
     const char *remedy = load_all(&f, directory);
     if (remedy != NULL)
         import_fail(import, EXIT_CODE_FAILED, "%s: %s", directory, remedy);

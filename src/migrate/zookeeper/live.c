@@ -156,7 +156,7 @@ static void source_connect(struct live *l, uint64_t limit_ms)
     dial_open(&l->dial, &l->import->session->client, &l->server->url,
               l->server->url.tls ? l->tls : NULL);
     l->taken = 0;
-    buffer_init(out, cli_mem(), INT32_MAX);
+    buffer_init(out, session_mem(), INT32_MAX);
     jute_int(out, 3 * sizeof(int32_t) + 2 * sizeof(uint64_t) + sizeof no_password + 1);
     jute_int(out, 0);  /* the protocol's version */
     jute_long(out, 0); /* the last zxid seen: a server that has gone back would only hang up */
@@ -419,7 +419,7 @@ static void walk(void *owner, struct survey *survey)
     struct bytes paths[PIPELINE];
     struct found nodes[PIPELINE];
     struct arena batch;
-    arena_init(&batch, cli_mem());
+    arena_init(&batch, session_mem());
     add(l->round, l->import->top);
     for (size_t count; going(l) && (count = take_deepest(l, &batch, paths)) > 0;) {
         do {
@@ -611,9 +611,9 @@ void import_live(struct import *import, struct bytes servers)
         import->code = usage_error(options, "%s", problem);
         return;
     }
-    arena_init(&l.answers, cli_mem());
+    arena_init(&l.answers, session_mem());
     for (size_t i = 0; i < COUNT_OF(sets); i++)
-        *sets[i] = keyspace_new(cli_mem());
+        *sets[i] = keyspace_new(session_mem());
     source_connect(&l, l.servers_count > 1 ? HANDSHAKE_MS : UINT64_MAX);
     copy(&l);
     source_close(&l);

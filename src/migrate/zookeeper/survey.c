@@ -274,7 +274,7 @@ bool survey_tree(struct import *import, const struct survey_source *source)
         return false;
     s.packet_bytes_max = settings->packet_bytes_max;
     s.skips_acls = settings->skips_acls;
-    arena_init(&s.arena, cli_mem());
+    arena_init(&s.arena, session_mem());
     import->state = "checking";
     source->walk(source->owner, &s);
     compare_batch(&s);

@@ -1,5 +1,6 @@
 /* Replays archives that are built slot by slot, with chosen clocks and coverage. */
 #include "archive/options/replay.h"
+#include "cli/archive/archive.h"
 #include "service/kv/command.h"
 #include "service/shard/command.h"
 #include "test.h"
@@ -358,7 +359,7 @@ static enum exit_code replay_after_retention(struct options *options)
     struct opened_archive opened;
     struct replayed replayed;
     bool more;
-    assert_int_equal(cli_archive_open(options, "archive", &opened), EXIT_CODE_OK);
+    assert_int_equal(opened_archive_open(options, "archive", &opened), EXIT_CODE_OK);
     struct archive_catalog catalog = newest()->catalog;
     catalog.bases[1].verified_ms = 1;
     assert_true(
@@ -366,7 +367,7 @@ static enum exit_code replay_after_retention(struct options *options)
     append(1005, 0, 0, &catalog);
     assert_true(archive_collect(archive, newest(), 100, &more, &error));
     enum exit_code code = replay_to_target(&opened, options, &replayed);
-    cli_archive_close(&opened);
+    opened_archive_close(&opened);
     return code;
 }
 

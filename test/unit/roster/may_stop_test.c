@@ -1,5 +1,5 @@
 /* `synod status --may-stop` follows the status document. */
-#include "cli/status/may_stop.h"
+#include "roster/may_stop.h"
 #include "test.h"
 
 static json_t *document_of(const char *author)
