@@ -1,15 +1,19 @@
-"""The cycles step of script/lint: no call cycle between the files of src/replica, or between its folders.
+"""Finds cycles for script/lint: between modules, and between the files or the folders of src/replica.
 
-It reads the symbol tables of the built objects, so taking a function's address counts like calling it.
+The layers step passes includes. The cycles step reads the symbol tables of the built objects, so taking a function's
+address counts like calling it.
 """
 
+import glob
 import graphlib
 import os
 import subprocess
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
-MODULE = "src/replica"
+REPLICA = "src/replica"
+# The one allowed cycle: the machine calls the services through the table in src/service/table.c.
+SERVICE_TABLE = {"services", "services_end"}
 
 
 class Reference(NamedTuple):
@@ -18,24 +22,31 @@ class Reference(NamedTuple):
     definer: str
 
 
-def object_of(build: str, source: str) -> str:
-    return f"{build}/CMakeFiles/synod_replica.dir/{source}.o"
+def objects_of(build: str, sources: list[str]) -> dict[str, str]:
+    """source -> its object, for those that are built into a module's library"""
+    built = glob.glob(f"{glob.escape(build)}/CMakeFiles/synod_*.dir/src/**/*.c.o", recursive=True)
+    newest = {path.rpartition(".dir/")[2].removesuffix(".o"): path for path in sorted(built, key=os.path.getmtime)}
+    return {source: newest[source] for source in sources if source in newest}
 
 
-def symbols(path: str, selection: str) -> list[str]:
-    done = subprocess.run(["nm", "--extern-only", "--format=posix", selection, path], capture_output=True, text=True, check=True)
-    return [line.split()[0] for line in done.stdout.splitlines()]
+def symbols(objects: dict[str, str], selection: str) -> Iterator[tuple[str, str]]:
+    """(source, symbol)"""
+    sources = {path: source for source, path in objects.items()}
+    done = subprocess.run(["nm", "--print-file-name", "--extern-only", "--format=posix", selection, *sources],
+                          capture_output=True, text=True, check=True)
+    for line in done.stdout.splitlines():
+        path, _, symbol = line.rpartition(": ")
+        yield sources[path], symbol.split()[0]
 
 
-def references(build: str, sources: list[str]) -> list[Reference]:
-    definers = {name: source for source in sources for name in symbols(object_of(build, source), "--defined-only")}
-    return [Reference(source, name, definers[name])
-            for source in sources for name in symbols(object_of(build, source), "--undefined-only") if name in definers]
+def references(objects: dict[str, str]) -> list[Reference]:
+    definers = {name: source for source, name in symbols(objects, "--defined-only")}
+    return [Reference(source, name, definers[name]) for source, name in symbols(objects, "--undefined-only") if name in definers]
 
 
 def part_of(source: str) -> str:
     """The folder directly below the module. A file outside any such folder is a part by itself."""
-    return f"{MODULE}/{os.path.relpath(source, MODULE).split('/')[0]}"
+    return f"{REPLICA}/{os.path.relpath(source, REPLICA).split('/')[0]}"
 
 
 def find_cycle(found: list[Reference], node_of: Callable[[str], str]) -> list[Reference]:
@@ -53,16 +64,29 @@ def find_cycle(found: list[Reference], node_of: Callable[[str], str]) -> list[Re
     return []
 
 
+def include_findings(includes: list[Reference], module_of: Callable[[str], str]) -> Iterator[str]:
+    if cycle := find_cycle(includes, module_of):
+        path = "; ".join(f"{edge.user} includes {edge.symbol}" for edge in cycle)
+        yield f"{cycle[0].user}:1: layers: cycle between modules: {path}; move what they share into a lower module"
+
+
+def call_finding(kind: str, cycle: list[Reference], remedy: str) -> str:
+    path = "; ".join(f"{edge.user} uses {edge.symbol} of {edge.definer}" for edge in cycle)
+    return f"{cycle[0].user}:1: cycles: call cycle between {kind}: {path}; {remedy}"
+
+
 def findings(build: str, sources: list[str]) -> Iterator[str]:
-    missing = [source for source in sources if not os.path.exists(object_of(build, source))]
+    objects = objects_of(build, sources)
+    missing = [source for source in sources if source not in objects and not source.endswith("/main.c")]
     if missing:
-        yield f"{missing[0]}:1: cycles: {object_of(build, missing[0])} is not built; build it, or set SYNOD_LINT_BUILD"
+        yield f"{missing[0]}:1: cycles: it is not built in {build}; build it, or set SYNOD_LINT_BUILD"
         return
-    found = references(build, sources)
+    found = [reference for reference in references(objects) if reference.symbol not in SERVICE_TABLE]
+    if cycle := find_cycle(found, lambda source: objects[source].rpartition(".dir/")[0]):
+        yield call_finding("modules", cycle, "move what they share into a lower module")
+    inside = [edge for edge in found if edge.user.startswith(f"{REPLICA}/") and edge.definer.startswith(f"{REPLICA}/")]
     groupings: dict[str, Callable[[str], str]] = {"files": str, "parts": part_of}
     for kind, node_of in groupings.items():
-        cycle = find_cycle(found, node_of)
-        if cycle:
-            path = "; ".join(f"{edge.user} uses {edge.symbol} of {edge.definer}" for edge in cycle)
-            yield f"{cycle[0].user}:1: cycles: call cycle between {kind}: {path}; return a value and let the loop act on it"
+        if cycle := find_cycle(inside, node_of):
+            yield call_finding(kind, cycle, "return a value and let the loop act on it")
             return
