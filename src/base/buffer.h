@@ -36,6 +36,11 @@ void buffer_text(struct buffer *buffer, const char *text);
 void buffer_zeros(struct buffer *buffer, size_t size);
 /* A varint length, then the bytes. */
 void buffer_sized(struct buffer *buffer, struct bytes bytes);
+/* Writes each byte as %XX, except letters, digits and the characters in `plain`. If `plain` begins
+ * with '^', it stands for all printable ASCII except the characters that follow. */
+void buffer_percent_encode(struct buffer *buffer, struct bytes bytes, const char *plain);
+/* Decodes each %XX, and in a query also '+'. False: an escape is malformed, and was copied. */
+bool buffer_percent_decode(struct buffer *buffer, struct bytes text, bool query);
 
 /* A blob is immutable bytes with a reference count. It holds one log entry, which the network, the
  * engine, the journal and the state machine share without copying. Nothing else in Synod is shared

@@ -83,6 +83,8 @@ uint64_t read_u64(struct reader *r);
 uint64_t read_varint(struct reader *r);
 /* Parses digits in base 10 or 16. Fails if there is none, or the number exceeds `max`. */
 uint64_t read_digits(struct reader *r, unsigned base, uint64_t max);
+/* Parses exactly two hexadecimal digits for each of `size` bytes. */
+void read_hex(struct reader *r, uint8_t *ret_bytes, size_t size);
 /* `size` bytes, borrowed from the input. */
 struct bytes read_bytes(struct reader *r, size_t size);
 /* A varint length and that many bytes. */

@@ -55,5 +55,7 @@ void *arena_more(struct arena *arena, void *items, size_t count, size_t size);
 struct bytes arena_copy(struct arena *arena, struct bytes bytes);
 /* The same as a C string. */
 char *arena_string(struct arena *arena, struct bytes bytes);
+/* The same with two lower-case hexadecimal digits for each byte. */
+char *arena_hex(struct arena *arena, struct bytes bytes);
 
 #endif

@@ -30,6 +30,10 @@ void text_u64(struct text *text, uint64_t value);
 void text_i64(struct text *text, int64_t value);
 /* Lower-case hexadecimal without padding. */
 void text_hex(struct text *text, uint64_t value);
+/* Two lower-case hexadecimal digits for each byte. */
+void text_hex_bytes(struct text *text, struct bytes bytes);
+/* Percent-encodes like buffer_percent_encode. */
+void text_percent_encode(struct text *text, struct bytes bytes, const char *plain);
 /* Appends a JSON string for a log line (JSON_FOR_LOG in json.h). Invalid UTF-8 becomes U+FFFD. */
 void text_json(struct text *text, struct bytes value);
 /* The size of the first UTF-8 character, or 0 if it is invalid. `bytes` must not be empty. */

@@ -112,6 +112,16 @@ void quorum_text_members(uint64_t set, const char *const *names, const char *sep
 /* A set of members of one configuration: bit i is the member at index i. */
 typedef uint64_t member_set;
 
+/* Iterates over the indexes in a set, in ascending order. The set is evaluated once, so the body
+ * may change it. The outer loop only holds that copy: `break` and `continue` work as usual. */
+/* NOLINTBEGIN(bugprone-macro-parentheses): the first argument is a name that is declared here */
+#define members_each(index, set)                                                                   \
+    for (member_set index##_left = (set); index##_left != 0; index##_left = 0)                     \
+        for (uint32_t index;                                                                       \
+             index##_left != 0 && (index = (uint32_t)__builtin_ctzll(index##_left), true);         \
+             index##_left &= index##_left - 1)
+/* NOLINTEND(bugprone-macro-parentheses) */
+
 struct member {
     uint64_t id;   /* the cluster-wide id that clients see */
     uint16_t node; /* short stable number, from 1, never used twice; names the member in ballots */

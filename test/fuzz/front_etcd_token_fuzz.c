@@ -4,6 +4,7 @@
 #include "front/grpc/json_text.h"
 #include "front/server/users/token.h"
 #include "libc_mem.h"
+#include "net/base64.h"
 
 #include <etcd_rpc.pb-c.h>
 #include <openssl/hmac.h>
@@ -59,12 +60,12 @@ static void jwt_through(struct bytes input, struct buffer *room, struct buffer *
         jwt = jwt_of_secret();
     if (jwt_verify(jwt, input, now_s, room, &claims))
         abort(); /* nobody has signed it */
-    base64url_encode(bytes_text("{\"alg\":\"HS256\"}"), text);
+    base64_encode(bytes_text("{\"alg\":\"HS256\"}"), BASE64_URL, text);
     buffer_u8(text, '.');
-    base64url_encode(input, text);
+    base64_encode(input, BASE64_URL, text);
     (void)HMAC(EVP_sha256(), secret, sizeof secret - 1, text->data, text->size, signature, NULL);
     buffer_u8(text, '.');
-    base64url_encode(bytes_of(signature, sizeof signature), text);
+    base64_encode(bytes_of(signature, sizeof signature), BASE64_URL, text);
     if (jwt_verify(jwt, buffer_bytes(text), now_s, room, &claims) && claims.expires_s < now_s)
         abort();
     buffer_clear(text);
@@ -85,12 +86,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     jwt_through(input, &room, &text);
     if (token_verify(bytes_text("secret"), input, &room, &claims))
         abort(); /* nobody has signed it */
-    base64url_encode(input, &text);
+    base64_encode(input, BASE64_URL, &text);
     buffer_clear(&room);
-    if (!base64url_decode(buffer_bytes(&text), &room) || !bytes_equal(buffer_bytes(&room), input))
+    if (!base64_decode(buffer_bytes(&text), BASE64_URL, &room) ||
+        !bytes_equal(buffer_bytes(&room), input))
         abort();
     buffer_clear(&room);
-    (void)base64url_decode(input, &room);
+    (void)base64_decode(input, BASE64_URL, &room);
     buffer_release(&room);
     buffer_release(&text);
     if (mem.used != 0)

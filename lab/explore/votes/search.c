@@ -206,8 +206,8 @@ static void print_move(FILE *out, struct move move)
     uint32_t arguments = actions[move.action].arguments;
     uint32_t set = arguments == MODEL_MEMBERS ? 1U << move.argument : move.argument;
     fprintf(out, "  m%u %s", move.index + 1U, actions[move.action].text);
-    for (; set != 0; set &= set - 1)
-        fprintf(out, " m%d", __builtin_ctz(set) + 1);
+    members_each (i, set)
+        fprintf(out, " m%u", i + 1);
     fprintf(out, "\n");
 }
 

@@ -88,9 +88,9 @@ bool membership_can_lose(const struct membership *list, const Etcdserverpb__Memb
         return left > 0;
     text_print(ret_why, "a quorum needs %d of the %d remaining member%s; %s:", left / 2 + 1, left,
                left == 1 ? "" : "s", missing);
-    for (member_set rest = others & ~up; rest != 0; rest &= rest - 1) {
+    members_each (i, others & ~up) {
         text_add(ret_why, " ");
-        member_label(list->members[__builtin_ctzll(rest)], ret_why);
+        member_label(list->members[i], ret_why);
     }
     const struct quorum_system next = quorum_majority_of(others);
     return quorum_suffices(&next, others & up);

@@ -144,8 +144,8 @@ static uint64_t awaited_slot(const struct mencius *m)
     uint64_t next = p->log.delivered_upto + 1;
     if (!peers_need_slow_disk(&p->my, p->my.everybody))
         return next;
-    for (member_set away = p->my.voters & ~peers_connected(&p->my); away != 0; away &= away - 1) {
-        uint64_t slot = mencius_slot_of(m, (uint32_t)__builtin_ctzll(away), next);
+    members_each (i, p->my.voters & ~peers_connected(&p->my)) {
+        uint64_t slot = mencius_slot_of(m, i, next);
         const struct window_cell *cell = window_find(&p->log, slot);
         if (slot <= mencius_horizon(m) && mencius_in_turn(m, slot) &&
             (cell == NULL || !cell->chosen))

@@ -53,8 +53,8 @@ static uint64_t follower_leases_grant(struct follower_leases *granted, uint32_t 
 uint64_t follower_leases_limit(const struct follower_leases *granted, uint64_t now)
 {
     uint64_t limit = UINT64_MAX;
-    for (member_set left = granted->holders; left != 0; left &= left - 1) {
-        const struct granted_lease *grant = &granted->of[__builtin_ctzll(left)];
+    members_each (i, granted->holders) {
+        const struct granted_lease *grant = &granted->of[i];
         if (follower_lease_holds(&grant->lease, now))
             limit = min_u64(limit, max_u64(grant->lease.slot, grant->clear));
     }
@@ -82,8 +82,8 @@ static uint64_t follower_leases_expire(struct follower_leases *granted, const st
 void local_reads_reset(struct local_reads *local)
 {
     local->reset_upto = local->announced_upto;
-    for (member_set left = local->granted.holders; left != 0; left &= left - 1) {
-        struct granted_lease *grant = &local->granted.of[__builtin_ctzll(left)];
+    members_each (i, local->granted.holders) {
+        struct granted_lease *grant = &local->granted.of[i];
         grant->marked = local->announced_upto;
         grant->clear = 0;
     }

@@ -3,6 +3,7 @@
 
 #include "base/long_integer.h"
 #include "front/grpc/json_text.h"
+#include "net/base64.h"
 
 #include <ctype.h>
 #include <stdlib.h>
@@ -254,19 +255,8 @@ struct bytes decode_base64(struct decoder *d, json_t *object, const char *name)
     if (json_is_array(decode_find(object, name)))
         return decode_byte_array(d, decode_find(object, name), name);
     struct bytes text = decode_string(d, object, name);
-    uint8_t *letters = arena_alloc(d->arena, text.size);
     struct buffer out = buffer_over(arena_alloc(d->arena, text.size), text.size);
-    size_t size = 0;
-    bool standard = true;
-    for (size_t i = 0; i < text.size; i++) {
-        standard &= text.data[i] != '-' && text.data[i] != '_';
-        if (text.data[i] != '\r' && text.data[i] != '\n')
-            letters[size++] = text.data[i];
-    }
-    standard &= size % 4 == 0;
-    for (int padding = 0; padding < 2 && size > 0 && letters[size - 1] == '='; padding++)
-        size--;
-    if (!standard || !base64_decode(bytes_of(letters, size), &out))
+    if (!base64_decode(text, BASE64_STANDARD, &out))
         decode_fail(d, name, "has illegal base64 data");
     return buffer_bytes(&out);
 }

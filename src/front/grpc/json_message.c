@@ -5,7 +5,7 @@
 #include "front/grpc/json_text.h"
 
 #include "base/json.h"
-#include "front/server/users/token.h"
+#include "net/base64.h"
 
 #include <ctype.h>
 
@@ -81,26 +81,18 @@ static bool put_enum(struct buffer *out, const ProtobufCFieldDescriptor *field, 
     return read_number(value, field->type, &number) ? put_number(out, field, number) : name != NULL;
 }
 
-/* Accepts both alphabets, padded or not, and ignores the line breaks that base64(1) inserts.
- */
+/* The size comes before the bytes, but is known only after them. */
 static bool put_base64(struct buffer *out, struct bytes text)
 {
-    struct buffer joined;
-    buffer_init(&joined, out->mem, text.size);
-    if (memchr(text.data, '\n', text.size) != NULL || memchr(text.data, '\r', text.size) != NULL) {
-        for (size_t i = 0; i < text.size; i++) {
-            if (text.data[i] != '\n' && text.data[i] != '\r')
-                buffer_u8(&joined, text.data[i]);
-        }
-        text = buffer_bytes(&joined);
-    }
-    while (text.size > 0 && text.data[text.size - 1] == '=')
-        text.size--;
-    size_t over = text.size % 4;
-    buffer_varint(out, text.size / 4 * 3 + (over == 0 ? 0 : over - 1));
-    bool valid = base64_decode(text, out);
-    buffer_release(&joined);
-    return valid;
+    size_t begin = out->size;
+    if (!base64_decode(text, BASE64_ANY, out))
+        return false;
+    size_t size = out->size - begin;
+    if (buffer_extend(out, varint_size(size)) == NULL)
+        return false;
+    memmove(out->data + begin + varint_size(size), out->data + begin, size);
+    (void)store_varint(out->data + begin, size);
+    return true;
 }
 
 static bool put_object(struct buffer *out, const json_t *object,

@@ -41,9 +41,9 @@ struct bytes members_name(const struct replica *r, uint16_t node)
 
 void members_names(const struct replica *r, member_set set, struct text *names)
 {
-    for (; set != 0; set &= set - 1) {
-        text_bytes(names, members_name(r, r->era.configuration.members[__builtin_ctzll(set)].node));
-        text_add(names, (set & (set - 1)) != 0 ? ", " : "");
+    members_each (i, set) {
+        text_bytes(names, members_name(r, r->era.configuration.members[i].node));
+        text_add(names, set >> i > 1 ? ", " : "");
     }
 }
 

@@ -23,8 +23,7 @@ static uint64_t write_time(const struct replica *r, uint32_t index)
     member_set voters = 0;
     uint64_t times[MEMBERS_MAX] = {0};
     uint64_t sum = 0;
-    for (member_set left = configuration_voters(configuration); left != 0; left &= left - 1) {
-        uint32_t i = (uint32_t)__builtin_ctzll(left);
+    members_each (i, configuration_voters(configuration)) {
         if (i != self && replica_round_trip(r, self, i) == 0)
             continue;
         times[i] = replica_round_trip(r, index, i);
@@ -66,10 +65,10 @@ uint64_t distance_longest_timeout(const struct replica *r)
 {
     member_set voters = configuration_voters(&r->era.configuration);
     uint64_t longest = 0;
-    for (member_set from = voters; from != 0; from &= from - 1) {
-        const struct probe *probe = probes_of(r, (uint32_t)__builtin_ctzll(from));
-        for (member_set to = voters; to != 0; to &= to - 1)
-            longest = max_u64(longest, probe->usual_ns[__builtin_ctzll(to)]);
+    members_each (from, voters) {
+        const struct probe *probe = probes_of(r, from);
+        members_each (to, voters)
+            longest = max_u64(longest, probe->usual_ns[to]);
     }
     return max_u64(r->election_ns, ROUND_TRIPS_A_TIMEOUT * longest);
 }
@@ -80,8 +79,8 @@ void distance_publish(struct replica *r, uint64_t now)
     uint32_t self = (uint32_t)members_index(r, r->self);
     member_set voters = configuration_voters(&r->era.configuration) & ~((member_set)1 << self);
     uint64_t longest = 0;
-    for (member_set left = voters; left != 0; left &= left - 1)
-        longest = max_u64(longest, probes_of(r, self)->usual_ns[__builtin_ctzll(left)]);
+    members_each (i, voters)
+        longest = max_u64(longest, probes_of(r, self)->usual_ns[i]);
     if (longest != 0 || voters == 0)
         r->distance_ns = longest;
     if (r->config.adaptive)
@@ -96,9 +95,7 @@ void distance_publish(struct replica *r, uint64_t now)
 void distance_publish_leases(struct replica *r)
 {
     uint64_t longest = 0;
-    for (member_set left = configuration_voters(&r->era.configuration); left != 0;
-         left &= left - 1) {
-        uint32_t i = (uint32_t)__builtin_ctzll(left);
+    members_each (i, configuration_voters(&r->era.configuration)) {
         uint64_t reported = probes_of(r, i)->lease_ns;
         if (r->era.configuration.members[i].node != r->self)
             longest = max_u64(longest, reported != 0 ? reported : UINT64_MAX);

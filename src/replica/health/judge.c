@@ -402,8 +402,8 @@ member_set health_confirm(const struct replica *r, member_set members)
     const struct configuration *configuration = &r->era.configuration;
     member_set confirmed = members & r->health->outdone;
     member_set judges = confirmed != 0 ? voters_healthy(r, configuration) & ~confirmed : 0;
-    for (member_set left = confirmed; left != 0; left &= left - 1) {
-        member_set subject = left & -left;
+    members_each (index, confirmed) {
+        member_set subject = (member_set)1 << index;
         member_set agreeing = 0;
         for (uint32_t i = 0; i < configuration->count; i++) {
             const struct probe *probe = probes_of(r, i);

@@ -205,8 +205,8 @@ static enum status open_once(const struct replica_config *config, struct scan_sk
 static bool has_peers(const struct replica *r)
 {
     const struct identity *identity = r->config.identity;
-    for (member_set left = identity_peers(identity); left != 0; left &= left - 1) {
-        if (r->ops == NULL || !members_removed(r, identity->members[__builtin_ctzll(left)].node))
+    members_each (i, identity_peers(identity)) {
+        if (r->ops == NULL || !members_removed(r, identity->members[i].node))
             return true;
     }
     return false;

@@ -23,8 +23,8 @@ bool pacing_is_slice(const struct proposals *p, uint64_t weight)
 static bool all_links_are_backlogged(struct replica *r)
 {
     const struct configuration *configuration = &r->era.configuration;
-    for (member_set left = configuration_voters(configuration); left != 0; left &= left - 1) {
-        uint16_t node = configuration->members[__builtin_ctzll(left)].node;
+    members_each (i, configuration_voters(configuration)) {
+        uint16_t node = configuration->members[i].node;
         if (node != r->self && !links_state(r, node).sending)
             return false;
     }

@@ -145,8 +145,7 @@ static member_set spared_by(const struct replica *r, struct bytes encoded, membe
     struct command command;
     if (command_decode(encoded, arena, &command) != STATUS_OK)
         return 0;
-    for (member_set left = holders; left != 0; left &= left - 1) {
-        uint32_t index = (uint32_t)__builtin_ctzll(left);
+    members_each (index, holders) {
         if (may_affect(engine_lease_scope(r->engine, index), &command))
             holders &= ~((member_set)1 << index);
     }

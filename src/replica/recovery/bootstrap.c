@@ -210,8 +210,8 @@ struct evidence bootstrap_adopt(struct replica *r, struct bytes disks)
     ensure(reader_done(&reader));
     r->voter->patience_ns = replica_now(r) + PATIENCE * r->config.heartbeat_ns;
     bool unanswered = false;
-    for (member_set left = others(r); left != 0; left &= left - 1)
-        unanswered |= !r->handshakes->of[__builtin_ctzll(left)].known;
+    members_each (i, others(r))
+        unanswered |= !r->handshakes->of[i].known;
     return (struct evidence){EVIDENCE_INITIAL_DISKS, .unanswered = unanswered,
                              .restarted = r->incarnation >> 32 > 1,
                              .has_state = machine_slot(r->machine) > 0,

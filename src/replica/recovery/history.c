@@ -175,8 +175,7 @@ static void release(struct replica *r, int index)
 void history_tick(struct replica *r, uint64_t now)
 {
     struct handshakes *h = r->handshakes;
-    for (member_set left = h->unchecked & ~h->suspended; left != 0; left &= left - 1) {
-        int index = __builtin_ctzll(left);
+    members_each (index, h->unchecked & ~h->suspended) {
         if (now >= h->histories[index].heard_ns + PATIENCE * r->config.heartbeat_ns) {
             h->suspended |= (member_set)1 << index;
             publish_withheld(r);

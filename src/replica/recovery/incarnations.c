@@ -31,8 +31,8 @@ void incarnations_drop_before(struct incarnations *list, uint64_t number)
 static unsigned need_of(struct peer_records met, uint64_t number)
 {
     unsigned need = 0;
-    for (member_set left = met.peers; left != 0; left &= left - 1) {
-        const struct peer_record *peer = &met.of[__builtin_ctzll(left)];
+    members_each (i, met.peers) {
+        const struct peer_record *peer = &met.of[i];
         need |= (number == peer->holds ? 4U : 0) | (number == peer->offered ? 2U : 0) |
                 (number > peer->holds && number < peer->offered ? 1U : 0);
     }
@@ -61,8 +61,8 @@ void incarnations_begin(struct incarnations *list, struct peer_records met, stru
     if (list->count == INCARNATIONS_MAX)
         evict(list, met, named);
     list->of[list->count++] = (struct incarnation){number, UINT64_MAX};
-    for (member_set left = met.peers; left != 0; left &= left - 1) {
-        struct peer_record *peer = &met.of[__builtin_ctzll(left)];
+    members_each (i, met.peers) {
+        struct peer_record *peer = &met.of[i];
         if (peer->offered == peer->holds || vote.status != VOTER_INTACT)
             peer->offered = number;
     }
@@ -111,8 +111,8 @@ void incarnations_note_held(struct incarnations *list, struct peer_records met, 
     uint64_t voted = m->voted;
     uint64_t oldest = met.of[index].offered = current(list);
     met.of[index].holds = voted;
-    for (member_set left = met.peers; left != 0; left &= left - 1)
-        oldest = min_u64(oldest, met.of[__builtin_ctzll(left)].holds);
+    members_each (i, met.peers)
+        oldest = min_u64(oldest, met.of[i].holds);
     if (incarnations_find(list, voted) != NULL)
         incarnations_drop_before(list, oldest);
 }

@@ -97,8 +97,7 @@ static struct evidence of_configuration(const struct replica *r, enum evidence_k
 
 static void note_grants(struct replica *r)
 {
-    for (member_set left = others(r); left != 0; left &= left - 1) {
-        int index = __builtin_ctzll(left);
+    members_each (index, others(r)) {
         peer_record_note_grant(&r->metadata->met[index],
                                r->era.configuration.members[index].incarnation);
     }

@@ -52,8 +52,8 @@ bool recovery_possible(const struct configuration *configuration,
 static bool in_every_quorum(const struct quorum_system *quorums, member_set remaining,
                             member_set intact)
 {
-    for (member_set left = intact & remaining; left != 0; left &= left - 1) {
-        member_set rest = remaining & ~((member_set)1 << __builtin_ctzll(left));
+    members_each (i, intact & remaining) {
+        member_set rest = remaining & ~((member_set)1 << i);
         if (!quorum_phase1(quorums, rest) && !quorum_phase2(quorums, rest))
             return true;
     }

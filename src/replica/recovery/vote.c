@@ -131,8 +131,8 @@ static void weigh_log(struct vote_step *s, const struct reports *r)
 {
     member_set intact = handshakes_with(r->handshakes, r->configuration->count, VOTER_INTACT) &
                         configuration_voters(r->configuration);
-    for (; intact != 0; intact &= intact - 1) {
-        if (r->handshakes[__builtin_ctzll(intact)].slot >= r->applied)
+    members_each (i, intact) {
+        if (r->handshakes[i].slot >= r->applied)
             s->effects = VOTE_DISCARD;
     }
 }

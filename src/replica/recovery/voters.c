@@ -100,8 +100,8 @@ bool peer_is_lost(const struct replica *r, uint16_t node)
 
 bool peers_await_restore(const struct replica *r)
 {
-    for (member_set left = reported(r, VOTER_NEW); left != 0; left &= left - 1) {
-        if (links_state(r, r->era.configuration.members[__builtin_ctzll(left)].node).up)
+    members_each (i, reported(r, VOTER_NEW)) {
+        if (links_state(r, r->era.configuration.members[i].node).up)
             return r->config.identity->generation != 0;
     }
     return false;

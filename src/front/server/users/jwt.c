@@ -8,6 +8,7 @@
 #include "front/server/users/token.h"
 
 #include "front/server/exposition.h"
+#include "net/base64.h"
 #include "net/pem.h"
 
 #include <jansson.h>
@@ -247,7 +248,7 @@ bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s
         return false;
     buffer_init(&json, text->mem, INT32_MAX);
     buffer_print(&json, "{\"alg\":\"%s\",\"typ\":\"JWT\"}", jwt->method->name);
-    base64url_encode(buffer_bytes(&json), text);
+    base64_encode(buffer_bytes(&json), BASE64_URL, text);
     buffer_clear(&json);
     buffer_print(&json,
                  "{\"exp\":%" PRIu64 ",\"revision\":%" PRIu64 ",\"username\":", now_s + jwt->ttl_s,
@@ -255,11 +256,11 @@ bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s
     json_quoted(&json, who->name);
     buffer_u8(&json, '}');
     buffer_u8(text, '.');
-    base64url_encode(buffer_bytes(&json), text);
+    base64_encode(buffer_bytes(&json), BASE64_URL, text);
     buffer_release(&json);
     size_t size = sign(jwt, bytes_of(text->data + begin, text->size - begin), signature);
     buffer_u8(text, '.');
-    base64url_encode(bytes_of(signature, size), text);
+    base64_encode(bytes_of(signature, size), BASE64_URL, text);
     return size > 0;
 }
 
@@ -267,7 +268,7 @@ bool jwt_sign(const struct jwt *jwt, const struct principal *who, uint64_t now_s
 static struct bytes decode(const uint8_t *begin, const uint8_t *end, struct buffer *buffer)
 {
     buffer_clear(buffer);
-    bool good = base64url_decode(bytes_of(begin, (size_t)(end - begin)), buffer);
+    bool good = base64_decode(bytes_of(begin, (size_t)(end - begin)), BASE64_URL, buffer);
     return good ? buffer_bytes(buffer) : BYTES_EMPTY;
 }
 

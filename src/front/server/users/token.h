@@ -23,13 +23,6 @@ void token_sign(struct bytes secret, const struct token_claims *claims, struct b
 bool token_verify(struct bytes secret, struct bytes text, struct buffer *buffer,
                   struct token_claims *ret_claims);
 
-/* Base64 as in URLs, without padding. */
-void base64url_encode(struct bytes bytes, struct buffer *text);
-/* False: the text is invalid. */
-bool base64url_decode(struct bytes text, struct buffer *bytes);
-/* The same, but also accepts the standard alphabet. */
-bool base64_decode(struct bytes text, struct buffer *bytes);
-
 /* --- JWT ---------------------------------------------------------------------------------------*/
 
 /* JSON Web Tokens are signed with a key that all members were started with, and that other programs
