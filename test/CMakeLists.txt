@@ -150,7 +150,7 @@ if(SYNOD_FUZZ)
                 target_compile_options(${stem} PRIVATE -Wno-missing-prototypes)
                 target_link_libraries(${stem} PRIVATE synod_${module} synod_world
                     $<$<STREQUAL:${module},front_etcd>:synod_front_synod>)
-                if(NOT module MATCHES "^(cli|deploy|migrate)$") # their symbols collide with the simulator's
+                if(NOT module MATCHES "^(archive|cli|deploy|migrate)$") # their symbols collide with the simulator's
                     target_link_libraries(${stem} PRIVATE synod_sim)
                 endif()
                 target_link_options(${stem} PRIVATE -fsanitize=fuzzer)
