@@ -1,7 +1,10 @@
 #!/usr/bin/python3
-"""script/lint fails on a bad new script and on a misplaced or imported system test, in a copy without git history."""
+"""script/lint fails on a bad new script, a misplaced or imported system test, and a cycle between modules.
+
+It runs in a copy without git history."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -35,6 +38,55 @@ WANTED = {
     "mypy": {"bench/new.py", "bench/tool"},
     "shellcheck": {"bench/new.sh", "test/tool"},
 }
+LINT = ["script/lint", "script/lint_cycles.py", "script/lint_scripts.py", "script/planted_catalogue.py"]
+# Every include is allowed, so only a cycle or a use of src/cli is a finding.
+LAYERS = "".join(f"{module} : *\n" for module in ("a", "b", "c", "b/inner", "service/*", "replica", "cli", "lab"))
+# The folders that a folder includes, and the findings.
+INCLUDES = {
+    "an order": ({"src/a": "b c", "src/b": "c", "src/c": "", "src/cli": "a"}, []),
+    "two modules": ({"src/a": "b", "src/b": "a"}, ["cycle between modules"]),
+    "three modules": ({"src/a": "b", "src/b": "c", "src/c": "a"}, ["cycle between modules"]),
+    "a module and one inside it": ({"src/b": "b/inner", "src/b/inner": "b"}, ["cycle between modules"]),
+    "two services of one row": ({"src/service/x": "service/y", "src/service/y": "service/x"}, ["cycle between modules"]),
+    "a module that uses the command line": ({"src/a": "cli", "src/cli": ""}, ["a may not include cli/it.h"]),
+    "the lab uses the command line": ({"lab": "cli", "src/cli": ""}, ["lab may not include cli/it.h"]),
+}
+
+
+def write(root, files):
+    for path, text in files.items():
+        os.makedirs(os.path.dirname(f"{root}/{path}"), exist_ok=True)
+        with open(f"{root}/{path}", "w", encoding="utf-8") as file:
+            file.write(text)
+
+
+def small_project(root, files):
+    write(root, {"script/layers.txt": LAYERS, "src/replica/internal.h": "", **files})
+    for path in LINT:
+        shutil.copy(f"{cluster.ROOT}/{path}", f"{root}/{path}")
+
+
+def findings(root, step):
+    done = subprocess.run([f"{root}/script/lint", step], env={**os.environ, "SYNOD_LINT_BUILD": "build"},
+                          capture_output=True, text=True, check=False)
+    return done.returncode, done.stderr, re.findall(rf"(?m)^\S+:\d+: {step}: ([^:\n]+)", done.stdout)
+
+
+def module_cycles(folder, check):
+    for number, (name, (includes, wanted)) in enumerate(INCLUDES.items()):
+        root = f"{folder}/includes{number}"
+        small_project(root, {f"{module}/it.h": "".join(f'#include "{used}/it.h"\n' for used in uses.split())
+                             for module, uses in includes.items()})
+        check.equal(f"includes: {name}", findings(root, "layers"), (len(wanted), "", wanted))
+    for symbol, wanted in (("services", []), ("other", ["call cycle between modules"])):
+        root = f"{folder}/{symbol}"
+        small_project(root, {"src/a/it.c": f"extern int {symbol}; int a(void) {{ return {symbol}; }}",
+                             "src/b/it.c": f"int {symbol}, a(void); int b(void) {{ return a(); }}"})
+        for module in "ab":
+            built = f"{root}/build/CMakeFiles/synod_{module}.dir/src/{module}"
+            os.makedirs(built)
+            subprocess.run(["gcc", "-c", f"{root}/src/{module}/it.c", "-o", f"{built}/it.c.o"], check=True)
+        check.equal(f"a cycle at link time through {symbol}", findings(root, "cycles"), (len(wanted), "", wanted))
 
 
 def tree(root):
@@ -46,12 +98,9 @@ def test(run):
     ruff = shutil.which(f"{cluster.ROOT}/build/ruff/bin/ruff") or shutil.which("ruff")
     if not (ruff and shutil.which("/usr/bin/mypy") and shutil.which("/usr/bin/shellcheck")):
         cluster.skip("ruff, mypy or shellcheck is not installed (script/deps lint)")
-    copied = ["ruff.toml", "mypy.ini", "script/lint", "script/lint_cycles.py", "script/lint_scripts.py", "script/planted_catalogue.py"]
+    copied = ["ruff.toml", "mypy.ini", *LINT]
     listed = "".join(f"{path}\n" for path in ["bench/gone.py", "bench/old.py", "bench/old.sh", *copied])
-    for path, text in {**FILES, "script/lint_exempt.txt": listed}.items():
-        os.makedirs(os.path.dirname(f"{root}/{path}"), exist_ok=True)
-        with open(f"{root}/{path}", "w", encoding="utf-8") as file:
-            file.write(text)
+    write(root, {**FILES, "script/lint_exempt.txt": listed})
     for path in copied:
         shutil.copy(f"{cluster.ROOT}/{path}", f"{root}/{path}")
     before = tree(root)
@@ -66,6 +115,7 @@ def test(run):
                 sorted(line.split(": ")[0].removeprefix("test/system/") for line in done.stdout.splitlines()[:-1]),
                 ["etcd/misplaced_test.py:1", "lib/shared.py:1", "redis/importer_test.py:2", "redis/unlisted_test.py:1"])
     check.equal("the steps leave no files", tree(root), before)
+    module_cycles(run.folder, check)
     check.finish()
 
 
