@@ -8,9 +8,10 @@ static const struct options_spec spec = {
     .summary = "finish a rolling upgrade, which rules out a rollback",
     .description =
         "An upgraded cluster keeps the previous release's cluster version, so that you can roll\n"
-        "it back. Run this once every member runs the new release, and you want to keep it. It\n"
-        "turns on the features that need the new version. The previous release then refuses to\n"
-        "start. Running it again changes nothing. With authentication, log in as root.\n",
+        "it back. Run this once every member and archiver runs the new release, and you want to\n"
+        "keep it. It turns on the features that need the new version. The previous release then\n"
+        "refuses to start. Running it again changes nothing. With authentication, log in as "
+        "root.\n",
     .examples = "  synod status && synod upgrade finish\n",
     .arguments_min = 1,
     .arguments_max = 1,
@@ -45,8 +46,8 @@ static enum exit_code upgrade(struct session *session, const struct options *opt
     if (code == EXIT_CODE_OK)
         print_finished(session);
     else if (session->rpc.status.code == GRPC_UNIMPLEMENTED)
-        fputs("synod upgrade: the upgrade cannot be finished yet, because this endpoint does not "
-              "run Synod " SYNOD_VERSION ": start that release on every member first\n",
+        fputs("synod upgrade: this endpoint is a proxy, or does not run Synod " SYNOD_VERSION
+              ": start that release on every member first, and give a member as the endpoint\n",
               stderr);
     else
         session_explain(session, &rpc_finish_upgrade, code);
