@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """The record of applied descriptions stops outdated checkouts, and lets current ones and pipelines pass.
 
-ssh and the install script are apply_ssh_test.py's stand-ins. deploy_test.py has real hosts.
+ssh and the install script are apply_ssh.py's stand-ins. deploy_test.py has real hosts.
 """
 import json
 import os
