@@ -2,8 +2,8 @@
  * under that name. ZooKeeper then neither serves its outdated tree nor starts with an empty one.
  *
  * Invariant: ZooKeeper's files are never changed or removed. They are renamed only while this
- * member has a complete tree and listens at ZooKeeper's address. If they come back afterwards,
- * ZooKeeper may have the newer data, and the member does not start. */
+ * member has the record of a finished import and listens at ZooKeeper's address. If they come back
+ * afterwards, ZooKeeper may have the newer data, and the member does not start. */
 #include "member/internal.h"
 
 #include "front/zookeeper/front.h"
@@ -18,6 +18,7 @@
 #define SET_ASIDE THEIRS ".before-synod"
 #define DRAFT THEIRS ".note"
 #define RECORD "replaced-zookeeper" /* in the member's data directory */
+#define AWAITS "awaits-import"      /* likewise: the member was created beside ZooKeeper's files */
 #define NAME_SIZE (sizeof SET_ASIDE + 16)
 #define TICK_MS 200
 
@@ -30,7 +31,11 @@
     "1. Stop the clients, and Synod on all servers.\n"                                             \
     "2. On each server, run this in dataDir and in dataLogDir:\n"                                  \
     "       rm -f " THEIRS " && mv %s " THEIRS "\n"                                                \
-    "3. Start ZooKeeper, and then the clients.\n"
+    "3. Start ZooKeeper, and then the clients.\n"                                                  \
+    "\n"                                                                                           \
+    "To import the old files again, run this, with --log-dir only if there is a dataLogDir:\n"     \
+    "    synod import zookeeper DATA_DIR/%s --log-dir DATA_LOG_DIR/%s\n"                           \
+    "Add --check to compare them with Synod's tree, or --replace to delete that tree first.\n"
 
 struct path {
     char text[PATH_MAX + NAME_SIZE];
@@ -49,6 +54,22 @@ static bool has_their_directory(const char *directory)
     return stat(path_in(directory, THEIRS).text, &found) == 0 && S_ISDIR(found.st_mode);
 }
 
+/* A data directory without this mark may be of an earlier release, which let clients fill the tree
+ * instead of an import. */
+static bool note_need_of_import(struct local_member *m)
+{
+    const char *own = m->config.directory;
+    const char *data_dir = m->config.zoo_directories[0];
+    if (data_dir == NULL)
+        return true;
+    if (!target_has(own, "identity") && target_has(data_dir, THEIRS) &&
+        !target_write(own, AWAITS, "", &m->error))
+        return false;
+    if (target_has(own, AWAITS))
+        zookeeper_front_require_import(m->zookeeper);
+    return true;
+}
+
 bool zoo_files_check(struct local_member *m)
 {
     for (size_t i = 0; i < COUNT_OF(m->config.zoo_directories); i++) {
@@ -65,7 +86,7 @@ bool zoo_files_check(struct local_member *m)
                 "%s away on every member",
                 directory, m->config.directory);
     }
-    return true;
+    return note_need_of_import(m);
 }
 
 static bool sync_directory(const char *directory)
@@ -97,11 +118,11 @@ static bool replace(struct local_member *m, const char *directory, struct text *
 {
     bool moves = has_their_directory(directory);
     char name[NAME_SIZE];
-    char note[sizeof NOTE + 2 * NAME_SIZE];
+    char note[sizeof NOTE + 4 * NAME_SIZE];
     if (!moves && target_has(directory, THEIRS))
         return true;
     choose_name(directory, moves, name);
-    snprintf(note, sizeof note, NOTE, name, name);
+    snprintf(note, sizeof note, NOTE, name, name, name, name);
     if (!target_write(directory, DRAFT, note, why))
         return false;
     struct path theirs = path_in(directory, THEIRS);
@@ -161,7 +182,7 @@ static void take_over(struct local_member *m)
 static void on_tick(uv_timer_t *timer)
 {
     struct local_member *m = timer->data;
-    if (m->stopping || !zookeeper_front_has_tree(m->zookeeper))
+    if (m->stopping || zookeeper_front_tree(m->zookeeper) != ZOOKEEPER_TREE_IMPORTED)
         return;
     uv_timer_stop(timer);
     take_over(m);
@@ -170,7 +191,14 @@ static void on_tick(uv_timer_t *timer)
 void zoo_files_start(struct local_member *m)
 {
     const char *const *directories = m->config.zoo_directories;
-    if (m->config.takes_zoo_port && !m->stopping &&
-        (had_zookeeper(m, directories[0]) || had_zookeeper(m, directories[1])))
+    if (!m->config.takes_zoo_port || m->stopping)
+        return;
+    if (has_their_directory(directories[0]) &&
+        zookeeper_front_tree(m->zookeeper) == ZOOKEEPER_TREE_UNCERTAIN)
+        member_warn(m, "setting", "dataDir",
+                    "the cluster has no record of a finished import, so ZooKeeper's files stay in "
+                    "place. If Synod has all your data, move " THEIRS " away, and create a plain "
+                    "file of that name; otherwise run `synod import zookeeper`");
+    if (had_zookeeper(m, directories[0]) || had_zookeeper(m, directories[1]))
         uv_timer_start(&m->zoo_files_timer, on_tick, 0, TICK_MS);
 }

@@ -597,6 +597,7 @@ static void take_listeners(struct zoo_cfg *z)
     const char *urls = joined(z, listener(z, "zk", z->client_host, z->client_port), secure);
     set(z, "listen-zookeeper-urls", urls);
     z->serve->config.takes_zoo_port = takes_any(z, urls);
+    z->serve->config.zookeeper.replaces_data &= z->serve->config.takes_zoo_port;
     if (!options_given(z->options, "listen-zookeeper-urls"))
         fail(z, "clientPort", "it is missing");
     if (strcasecmp(get(z, "admin.enableServer", ""), "false") != 0)
@@ -661,10 +662,9 @@ static void take_directory(struct zoo_cfg *z)
     z->serve->config.zoo_directories[1] = *logs != '\0' ? logs : NULL;
     /* After the migration it is a plain file, and a member that has lost its data may rejoin. */
     struct stat found;
-    bool replaces = stat(made(z, "%s/version-2", theirs), &found) == 0 &&
-                    !options_given(z->options, "listen-zookeeper-urls");
+    bool replaces = stat(made(z, "%s/version-2", theirs), &found) == 0;
     z->serve->config.zookeeper.replaces_data = replaces;
-    if (replaces && S_ISDIR(found.st_mode) &&
+    if (replaces && S_ISDIR(found.st_mode) && !options_given(z->options, "listen-zookeeper-urls") &&
         access(options_string(z->options, "data-dir"), F_OK) != 0)
         fail(z, theirs,
              "this directory holds ZooKeeper's data, so clients would find an empty tree: start "

@@ -15,10 +15,19 @@ struct front_protocol *zookeeper_front_new(struct mem *mem, const struct zookeep
  * retries until that succeeds. Before the call, srvr reports that the member is not serving. This
  * and the following functions accept a NULL protocol, unless noted. */
 void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier);
+/* From now on, a tree that only clients have written counts as missing. */
+void zookeeper_front_require_import(struct front_protocol *protocol);
 /* Does it refuse clients until an import has finished? False before the start. */
 bool zookeeper_front_awaits_import(struct front_protocol *protocol);
-/* Has the tree been imported or written, with no import unfinished? False before the start. */
-bool zookeeper_front_has_tree(struct front_protocol *protocol);
+
+/* Whether the tree can stand for that of the ZooKeeper which this member replaces. */
+enum zookeeper_tree {
+    ZOOKEEPER_TREE_MISSING,   /* no import has finished, or the member cannot read its state yet */
+    ZOOKEEPER_TREE_UNCERTAIN, /* it may have been migrated, but no import has recorded that */
+    ZOOKEEPER_TREE_IMPORTED,
+};
+
+enum zookeeper_tree zookeeper_front_tree(struct front_protocol *protocol);
 
 enum zookeeper_comparison {
     ZOOKEEPER_LINES_UNKNOWN, /* this member is not in /zookeeper/config under its number yet */

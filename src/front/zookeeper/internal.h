@@ -57,8 +57,9 @@ struct zk_front {
     struct timer announce_timer;
     struct zk_traffic traffic;
     uint64_t started_ns;
-    bool has_tree; /* with replaces_data: it has served the imported tree */
-    bool ready;    /* the member has caught up with a leader for the first time */
+    bool needs_import; /* see zookeeper_front_require_import */
+    bool has_tree;     /* with replaces_data: it has served the imported tree */
+    bool ready;        /* the member has caught up with a leader for the first time */
 };
 
 enum zk_state {

@@ -49,19 +49,26 @@ void zk_servers_init(struct zk_front *front)
     timer_init(&front->announce_timer, announce);
 }
 
-/* An import raises the zxid, even if it copies only the root. Earlier releases left no record. */
-static bool tree_was_written(const struct machine *machine)
+static bool clients_have_written(const struct machine *machine)
 {
     struct znode root;
-    return znode_zxid(machine) >= ZXID_BUMP ||
-           (znode_zxid(machine) != 0 && znode_get(machine, bytes_text("/"), &root) &&
-            root.stat.pzxid != 0);
+    return znode_zxid(machine) != 0 && znode_get(machine, bytes_text("/"), &root) &&
+           root.stat.pzxid != 0;
 }
 
-static bool tree_is_complete(struct zk_front *front)
+/* An import raises the zxid, even if it copies only the root. So does a restore with a bump. */
+static enum zookeeper_tree classify_tree(struct zk_front *front)
 {
-    return tree_was_written(zk_machine(front)) &&
-           store_import_lease(front_store(front->carrier), IMPORT_ZOOKEEPER_UNFINISHED) == 0;
+    const struct machine *machine = zk_machine(front);
+    const struct store *store = front_store(front->carrier);
+    struct lease_info record;
+    if (store_import_lease(store, IMPORT_ZOOKEEPER_UNFINISHED) != 0)
+        return ZOOKEEPER_TREE_MISSING;
+    if (store_lease_get(store, import_lease(IMPORT_FINISHED, FINISHED_ZOOKEEPER), &record))
+        return ZOOKEEPER_TREE_IMPORTED;
+    if (znode_zxid(machine) >= ZXID_BUMP || (!front->needs_import && clients_have_written(machine)))
+        return ZOOKEEPER_TREE_UNCERTAIN;
+    return ZOOKEEPER_TREE_MISSING;
 }
 
 /* Once the member has served, the import of another subtree does not lock its clients out. */
@@ -71,9 +78,15 @@ bool zk_awaits_import(struct zk_front *front)
         return false;
     if (front_readable(front->carrier) != STATUS_OK)
         return true;
-    bool awaits = !tree_is_complete(front);
+    bool awaits = classify_tree(front) == ZOOKEEPER_TREE_MISSING;
     front->has_tree = front->ready && !awaits;
     return awaits;
+}
+
+void zookeeper_front_require_import(struct front_protocol *protocol)
+{
+    if (protocol != NULL)
+        container_of(protocol, struct zk_front, protocol)->needs_import = true;
 }
 
 bool zookeeper_front_awaits_import(struct front_protocol *protocol)
@@ -84,12 +97,14 @@ bool zookeeper_front_awaits_import(struct front_protocol *protocol)
     return front->ready && front_readable(front->carrier) == STATUS_OK && zk_awaits_import(front);
 }
 
-bool zookeeper_front_has_tree(struct front_protocol *protocol)
+enum zookeeper_tree zookeeper_front_tree(struct front_protocol *protocol)
 {
     if (protocol == NULL)
-        return false;
+        return ZOOKEEPER_TREE_MISSING;
     struct zk_front *front = container_of(protocol, struct zk_front, protocol);
-    return front->ready && front_readable(front->carrier) == STATUS_OK && tree_is_complete(front);
+    if (!front->ready || front_readable(front->carrier) != STATUS_OK)
+        return ZOOKEEPER_TREE_MISSING;
+    return classify_tree(front);
 }
 
 void zookeeper_front_start(struct front_protocol *protocol, struct front *carrier)

@@ -144,8 +144,10 @@ static const char *load_all(struct files *f, const char *directory)
             break;
     }
     if (!more && was_replaced(directory))
-        return "Synod has replaced this ZooKeeper, so its files are outdated; the file version-2 "
-               "says where they are now";
+        return "Synod has replaced this ZooKeeper, so its files are outdated. To import them "
+               "anyway, "
+               "append /version-2.before-synod to SOURCE and to --log-dir; the file version-2 has "
+               "the exact command";
     if (!more)
         return "no intact snapshot.ZXID file found: SOURCE must be ZooKeeper's dataDir";
     struct bytes zxid = bytes_of(snapshot.key.data, sizeof(uint64_t));

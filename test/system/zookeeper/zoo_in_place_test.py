@@ -9,6 +9,7 @@ import shutil
 import struct
 import subprocess
 import sys
+import time
 import zlib
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from jute import OPEN, Connection, pack
 from zookeeper_real import Ensemble, Server, word
 
 ASIDE = "version-2.before-synod"
+FINISHED_RECORD = "8073796e6f64000d"  # the lease that an import from ZooKeeper leaves
 
 
 def directories(server):
@@ -81,6 +83,10 @@ def log(server):
     return Path(f"{server.data}.log").read_text()
 
 
+def command(run, *words):
+    subprocess.run([run.binary, *words], capture_output=True, timeout=120, check=True, env=run.environment(), cwd=run.folder)
+
+
 def run_import(run, server, name="."):
     logs = [f"--log-dir={directory / name}" for directory in directories(server)[1:]]
     return subprocess.run([run.binary, "import", "zookeeper", str(Path(server.data, name)), *logs, "--timeout=60s",
@@ -125,7 +131,9 @@ def in_place(run, check, servers):
     await_takeover(servers)
     check.equal("every directory is renamed, with its files unchanged", contents(servers, ASIDE), before)
     check("the log says so", all(ASIDE in log(server) for server in servers))
-    check("another import is told", "Synod has replaced this ZooKeeper" in (done := run_import(run, source)).stderr, done)
+    done = run_import(run, source)
+    check("another import is told", "Synod has replaced this ZooKeeper" in done.stderr and ASIDE in done.stderr, done)
+    check("as is a reader of the note", f"synod import zookeeper DATA_DIR/{ASIDE} " in Path(source.data, "version-2").read_text())
     check("and can name the old files", "/kafka" in (done := run_import(run, source, ASIDE)).stdout + done.stderr, done)
 
     kill(servers)
@@ -186,6 +194,58 @@ def before_the_import(run, check):
     server.kill()
 
 
+def restart(server, *flags):
+    server.kill()
+    starts = log(server).count("ready to serve")
+    server.flags = list(flags)
+    server.start(wait=False)
+    cluster.wait_until("it is ready", lambda: log(server).count("ready to serve") > starts, 120)
+
+
+def outcome(server):
+    """Whether it serves, and whether it has renamed the files."""
+    time.sleep(1)
+    return "Mode:" in word(server.port, "srvr"), replaced(server)
+
+
+def clients_write_first(run, check):
+    server = standalone(run, "smoke")
+    write_files(server)
+    port, = run.take_ports(1)
+    server.synod, server.flags = True, [f"listen-zookeeper-urls=zk://127.0.0.1:{server.port}"]
+    server.start(wait=False)
+    cluster.wait_until("it is ready", lambda: "ready to serve" in log(server), 120)
+    check.equal("ZooKeeper's port as a flag does not open an empty tree", outcome(server), (False, False))
+    restart(server, f"listen-zookeeper-urls=zk://127.0.0.1:{port}")
+    client = Connection(port)
+    check.equal("a smoke test works at a temporary port", [client("create", "/smoke", b"", OPEN, 0).error,
+                                                           client("delete", "/smoke", -1).error], [0, 0])
+    client.close()
+    restart(server)
+    check.equal("but does not count as an import", outcome(server), (False, False))
+    Path(server.data, "synod/awaits-import").unlink(missing_ok=True)
+    restart(server)
+    check.equal("a tree that clients wrote under an earlier release is served, and the files stay", outcome(server), (True, False))
+    check("with a warning", "no record of a finished import" in log(server))
+
+    restart(server, f"listen-zookeeper-urls=zk://127.0.0.1:{port}")
+    check.equal("the import still works", run_import(run, server).returncode, 0)
+    saved = str(Path(run.folder, "imported.db"))
+    command(run, "snapshot", "save", saved, "--endpoints", server.socket)
+    command(run, "lease", "revoke", FINISHED_RECORD, "--endpoints", server.socket)
+    Path(server.data, "synod/awaits-import").touch()
+    restart(server)
+    check.equal("an import without a record is served, and the files stay", outcome(server), (True, False))
+    server.kill()
+    shutil.rmtree(Path(server.data, "synod"))
+    peer = "http://" + server.settings[1].partition("=")[2].rpartition(":")[0]
+    command(run, "snapshot", "restore", saved, f"--data-dir={server.data}/synod", "--name=server.1", f"--initial-cluster=server.1={peer}",
+            f"--initial-advertise-peer-urls={peer}")
+    restart(server)
+    check.equal("a restore of an import takes over", (outcome(server), value(server)), ((True, True), b"old"))
+    server.kill()
+
+
 def test(run):
     check = cluster.Checks()
     servers = Ensemble(run, ["preAllocSize=64"]).servers
@@ -194,6 +254,7 @@ def test(run):
     in_place(run, check, servers)
     in_place(run, check, [standalone(run, "long-" * 22)])
     before_the_import(run, check)
+    clients_write_first(run, check)
     check.finish()
 
 
