@@ -111,7 +111,7 @@ member_set health_alive(const struct view *view);
 /* Does the cluster commit writes? The observer must be a member. */
 bool health_serves(const struct view *view);
 
-/* warnings.c */
+/* warnings/ */
 /* The format has two lines: what is wrong, and the advice. */
 __attribute__((format(printf, 4, 5))) void health_warn(struct cluster_health *health,
                                                        const char *kind, member_set members,
@@ -121,16 +121,6 @@ __attribute__((format(printf, 4, 5))) void health_notice(struct cluster_health *
                                                          const char *format, ...);
 /* Adds the warnings. `alive` and `hears` must be filled in first. */
 void health_find_warnings(const struct view *view, struct cluster_health *health);
-
-/* imports.c */
-void health_find_imports(const struct view *view, struct cluster_health *health);
-
-/* outlook.c: the quota, certificates, limits and backups */
-void health_find_quota(const struct view *view, struct cluster_health *health);
-void health_find_certificates(const struct view *view, struct cluster_health *health);
-void health_find_expiry(const struct view *view, struct cluster_health *health);
-void health_find_limits(const struct view *view, struct cluster_health *health);
-void health_find_archive(const struct view *view, struct cluster_health *health);
 
 /* The reporting members with an expired certificate that a restart does not renew, or with files
  * that would not work after a restart. */
@@ -171,7 +161,7 @@ struct span span_of(uint64_t seconds);
 /* The same, but at least 1 s. */
 struct span span_of_age(uint64_t age_ms);
 
-/* survivor.c, for warnings.c */
+/* survivor.c */
 /* The value of `survivor`. `leader` and `differing` must be filled in first. */
 int health_find_survivor(const struct view *view, const struct cluster_health *health);
 /* True if no voter can vote again, and the only data left is in damaged/ directories. */
@@ -188,5 +178,6 @@ struct names {
 
 /* "m1, m2 and m3", with `last` instead of " and ". */
 struct names view_names(const struct view *view, member_set set, const char *last);
+uint32_t view_take_first(const struct view *view, member_set *set);
 
 #endif

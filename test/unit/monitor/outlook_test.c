@@ -2,6 +2,7 @@
 #include "monitor/forecast.h"
 #include "monitor/health.h"
 #include "monitor/ready.h"
+#include "monitor/warnings/warnings.h"
 #include "replica/request.h"
 #include "test.h"
 

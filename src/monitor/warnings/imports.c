@@ -1,5 +1,5 @@
 /* The warnings about imports that are pending or unfinished. */
-#include "monitor/health.h"
+#include "monitor/warnings/warnings.h"
 
 #include "store/import_leases.h"
 

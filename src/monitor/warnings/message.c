@@ -1,0 +1,90 @@
+/* Builds the text of a warning: its sentences, lists of members and spans of time. */
+#include "monitor/warnings/warnings.h"
+
+#include <stdio.h>
+
+#define MINUTE_S UINT64_C(60)
+#define HOUR_S (60 * MINUTE_S)
+#define DAY_S (24 * HOUR_S)
+
+struct span span_of(uint64_t seconds)
+{
+    struct span span;
+    uint64_t unit = seconds < 2 * MINUTE_S ? 1
+                    : seconds < 2 * HOUR_S ? MINUTE_S
+                    : seconds < 2 * DAY_S  ? HOUR_S
+                                           : DAY_S;
+    (void)snprintf(span.text, sizeof span.text, "%" PRIu64 " %s", seconds / unit,
+                   unit == 1          ? "s"
+                   : unit == MINUTE_S ? "min"
+                   : unit == HOUR_S   ? "h"
+                                      : "days");
+    return span;
+}
+
+struct span span_of_age(uint64_t age_ms)
+{
+    return span_of(max_u64(age_ms / 1000, 1));
+}
+
+/* Removes and returns the member whose name sorts first. Indexes follow ids, but readers expect
+ * name order. */
+uint32_t view_take_first(const struct view *view, member_set *set)
+{
+    uint32_t first = (uint32_t)__builtin_ctzll(*set);
+    for (uint32_t i = first; i < MEMBERS_MAX; i++) {
+        if ((*set & MEMBER_BIT(i)) &&
+            strverscmp(view->members[i].name, view->members[first].name) < 0)
+            first = i;
+    }
+    *set &= ~MEMBER_BIT(first);
+    return first;
+}
+
+struct names view_names(const struct view *view, member_set set, const char *last)
+{
+    struct names names;
+    struct text text = text_of(names.text, sizeof names.text);
+    while (set != 0) {
+        uint32_t first = view_take_first(view, &set);
+        text_add(&text, text.size == 0 ? "" : set == 0 ? last : ", ");
+        text_add(&text, view->members[first].name);
+    }
+    return names;
+}
+
+__attribute__((format(printf, 4, 0))) static void describe(struct warning *warning,
+                                                           const char *kind, member_set members,
+                                                           const char *format, va_list arguments)
+{
+    char both[4096];
+    (void)vsnprintf(both, sizeof both, format, arguments);
+    struct bytes rest = bytes_text(both);
+    warning->kind = kind;
+    warning->members = members;
+    (void)bytes_to_string(bytes_cut(&rest, '\n'), warning->text, sizeof warning->text);
+    (void)bytes_to_string(rest, warning->advice, sizeof warning->advice);
+}
+
+void health_warn(struct cluster_health *health, const char *kind, member_set members,
+                 const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    health->last =
+        health->warnings_count < WARNINGS_MAX ? &health->warnings[health->warnings_count++] : NULL;
+    if (health->last != NULL)
+        describe(health->last, kind, members, format, arguments);
+    va_end(arguments);
+}
+
+void health_notice(struct cluster_health *health, const char *kind, member_set members,
+                   const char *format, ...)
+{
+    va_list arguments;
+    ensure(health->notices_count < NOTICES_MAX);
+    va_start(arguments, format);
+    health->last = &health->notices[health->notices_count++];
+    describe(health->last, kind, members, format, arguments);
+    va_end(arguments);
+}
