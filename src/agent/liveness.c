@@ -221,7 +221,7 @@ static void on_error(struct upstream *upstream, const struct http_client *client
         if (cause == NET_CAUSE_CERT_HOST)
             text_add(&reason, "; set --tls-server-name to a name in the members' certificates, "
                               "which is server.DATACENTER.consul in Consul's");
-        else if (cause == NET_CAUSE_OWN_CERT_REJECTED || cause == NET_CAUSE_OWN_CERT_EXPIRED)
+        else if (net_cause_is_own_certificate(cause))
             text_add(&reason, "; set --cert and --key, or cert_file and key_file, to a certificate "
                               "that the members trust");
         else if (net_cause_is_certificate(cause))

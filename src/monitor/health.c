@@ -311,10 +311,14 @@ static void say_remedy(struct observer *observer, const struct cluster_health *h
             apart = stopped;
         }
     }
-    text_add(text, apart == 0                        ? "repair "
-                   : stopped == 0                    ? "reconnect "
-                   : (stopped & ~answering) == apart ? "start "
-                                                     : "bring back ");
+    if (apart == 0)
+        text_add(text, "repair ");
+    else if (stopped == 0)
+        text_add(text, "reconnect ");
+    else if ((stopped & ~answering) == apart)
+        text_add(text, "start ");
+    else
+        text_add(text, "bring back ");
     say_wanted(observer, present, apart != 0 ? apart : observer->voters & ~present, text);
 }
 
@@ -323,8 +327,8 @@ static void say_wait(const struct view *view, struct cluster_health *health, str
     const struct replica_wait *wait = &view->wait;
     member_set self = view->self < view->configuration->count ? MEMBER_BIT(view->self) : 0;
     text_print(text, "Not a member: %s", wait->summary);
-    health_warn(health, "no vote", self, "this member has no vote: it is %s\n%c%s.", wait->summary,
-                toupper((unsigned char)wait->detail[0]), wait->detail + 1);
+    health_warn(health, "no vote", self, "this member has no vote: it is %s", wait->summary);
+    health_advise(health, "%c%s.", toupper((unsigned char)wait->detail[0]), wait->detail + 1);
 }
 
 /* All members have only the restored state, but some have heard of a cluster, and never bootstrap.
@@ -360,9 +364,9 @@ static bool say_without_cluster(struct observer *observer, struct cluster_health
     } else if (is_restore_stuck(view)) {
         health_warn(health, "no vote", observer->voters,
                     "the restored cluster cannot bootstrap: a member has met the cluster from an "
-                    "earlier restore\n"
-                    "If this persists, stop all members, restore each one into an empty data "
-                    "directory, and only then start them.");
+                    "earlier restore");
+        health_advise(health, "If this persists, stop all members, restore each one into an empty "
+                              "data directory, and only then start them.");
         described_advise(view, health, REMEDY_RESTORE);
         text_add(text, "No quorum: stop all members, restore all again, and then start them");
     } else {

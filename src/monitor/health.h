@@ -41,7 +41,8 @@ struct view_member {
     uint64_t lag_s;            /* how long ago that member passed its slot */
     int64_t clock_ahead_ms;    /* relative to the observer's clock */
     enum link_trouble trouble; /* the error when the observer connects to it */
-    bool foreign;              /* a member of another cluster answers at its address */
+    enum link_distrust distrust;
+    bool foreign; /* a member of another cluster answers at its address */
     const char *reason;
 };
 
@@ -111,17 +112,37 @@ member_set health_alive(const struct view *view);
 /* Does the cluster commit writes? The observer must be a member. */
 bool health_serves(const struct view *view);
 
-/* warnings/ */
-/* The format has two lines: what is wrong, and the advice. */
-__attribute__((format(printf, 4, 5))) void health_warn(struct cluster_health *health,
-                                                       const char *kind, member_set members,
-                                                       const char *format, ...);
-__attribute__((format(printf, 4, 5))) void health_notice(struct cluster_health *health,
-                                                         const char *kind, member_set members,
-                                                         const char *format, ...);
-/* Adds the warnings. `alive` and `hears` must be filled in first. */
+/* warnings/order.c: adds all warnings and notices. `alive` and `hears` must be filled in first. */
 void health_find_warnings(const struct view *view, struct cluster_health *health);
 
+/* warnings/message.c */
+/* Adds a warning, whose text is "what: why". The headline shows the part before the colon. */
+void health_warn(struct cluster_health *health, const char *kind, member_set members,
+                 const char *format, ...) PRINTF_LIKE(4);
+void health_notice(struct cluster_health *health, const char *kind, member_set members,
+                   const char *format, ...) PRINTF_LIKE(4);
+/* Appends whole sentences to the advice of the warning or notice that was added last. */
+void health_advise(struct cluster_health *health, const char *format, ...) PRINTF_LIKE(2);
+
+struct names {
+    char text[256];
+};
+
+/* "m1, m2 and m3", with `last` instead of " and ". */
+struct names view_names(const struct view *view, member_set set, const char *last);
+/* Removes and returns the member whose name sorts first. */
+uint32_t view_take_first(const struct view *view, member_set *set);
+
+struct span {
+    char text[32];
+};
+
+/* "45 s", "12 min", "5 h" or "29 days". */
+struct span span_of(uint64_t seconds);
+/* The same, but at least 1 s. */
+struct span span_of_age(uint64_t age_ms);
+
+/* What the checks in warnings/ share with the summary and the count of safe failures. */
 /* The reporting members with an expired certificate that a restart does not renew, or with files
  * that would not work after a restart. */
 member_set view_bad_certificates(const struct view *view);
@@ -152,15 +173,6 @@ struct certificate_outlook view_certificate(const struct view *view);
 /* Will an archiver that did not stop on purpose have missed its report, `in_ms` from now? */
 bool archive_is_overdue(const struct report *report, uint64_t in_ms);
 
-struct span {
-    char text[32];
-};
-
-/* "45 s", "12 min", "5 h" or "29 days". */
-struct span span_of(uint64_t seconds);
-/* The same, but at least 1 s. */
-struct span span_of_age(uint64_t age_ms);
-
 /* survivor.c */
 /* The value of `survivor`. `leader` and `differing` must be filled in first. */
 int health_find_survivor(const struct view *view, const struct cluster_health *health);
@@ -171,13 +183,5 @@ bool health_is_blind(const struct view *view);
 /* For a cluster that does not serve: says how to recover from damaged/, if a member has files
  * there. */
 void health_warn_set_aside(const struct view *view, struct cluster_health *health);
-
-struct names {
-    char text[256];
-};
-
-/* "m1, m2 and m3", with `last` instead of " and ". */
-struct names view_names(const struct view *view, member_set set, const char *last);
-uint32_t view_take_first(const struct view *view, member_set *set);
 
 #endif

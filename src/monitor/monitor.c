@@ -205,6 +205,7 @@ static void view_peer(const struct monitor *m, const struct replica_peer *peer,
     member->restarts = peer->restarts >= RESTART_LOOP ? peer->restarts : 0;
     member->linked = link->up && link->incoming_ns != 0;
     member->trouble = link->trouble;
+    member->distrust = link->distrust;
     member->foreign = link->foreign;
     member->reason = link->reason;
     if (contact == NULL ||

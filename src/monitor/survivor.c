@@ -87,13 +87,17 @@ void health_warn_set_aside(const struct view *view, struct cluster_health *healt
     if (set == 0 && !view->set_aside)
         return;
     health_warn(health, "set aside", set,
-                "the data of %s was set aside: it is in damaged/ in the data directory\n"
-                "Do not empty any data directory. %s all members, run `synod recover DATA_DIR` on "
-                "each, and answer no: it shows how much is intact. Run it again on the member with "
-                "the longest log, answer yes, and start that member. If a backup is newer, restore "
-                "that instead.",
-                set != 0 ? view_names(view, set, " and ").text : "this member",
-                health->survivor >= 0 || health_is_set_aside(view)
-                    ? "Stop"
-                    : "Start all members. Only if half or more have lost their data, stop");
+                "the data of %s was set aside: it is in damaged/ in the data directory",
+                set != 0 ? view_names(view, set, " and ").text : "this member");
+    health_advise(health, "Do not empty any data directory.");
+    if (health->survivor >= 0 || health_is_set_aside(view))
+        health_advise(health, "Stop all members, run `synod recover DATA_DIR` on each, and answer "
+                              "no: it shows how much is intact.");
+    else
+        health_advise(
+            health,
+            "Start all members. Only if half or more have lost their data, stop all members, run "
+            "`synod recover DATA_DIR` on each, and answer no: it shows how much is intact.");
+    health_advise(health, "Run it again on the member with the longest log, answer yes, and start "
+                          "that member. If a backup is newer, restore that instead.");
 }

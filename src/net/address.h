@@ -70,12 +70,18 @@ enum net_cause {
     NET_CAUSE_CERT_OTHER,
     /* This side's certificate, according to the remote side: */
     NET_CAUSE_OWN_CERT_EXPIRED,
-    NET_CAUSE_OWN_CERT_REJECTED, /* or missing */
+    NET_CAUSE_OWN_CERT_UNTRUSTED,
+    NET_CAUSE_OWN_CERT_REJECTED, /* for another reason, or missing */
 };
 
 static inline bool net_cause_is_certificate(enum net_cause cause)
 {
     return cause >= NET_CAUSE_CERT_HOST;
+}
+
+static inline bool net_cause_is_own_certificate(enum net_cause cause)
+{
+    return cause >= NET_CAUSE_OWN_CERT_EXPIRED;
 }
 
 /* Appends the text of an errno value, in lower case for use inside a sentence. */

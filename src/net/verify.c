@@ -246,8 +246,10 @@ enum net_cause verify_explain(const SSL *ssl, struct text *reason)
         return cause_of_certificate(SSL_get_verify_result(ssl));
     if (alert == SSL_AD_CERTIFICATE_EXPIRED)
         return NET_CAUSE_OWN_CERT_EXPIRED;
+    if (alert == SSL_AD_UNKNOWN_CA)
+        return NET_CAUSE_OWN_CERT_UNTRUSTED;
     if ((alert >= SSL_AD_BAD_CERTIFICATE && alert <= SSL_AD_CERTIFICATE_UNKNOWN) ||
-        alert == SSL_AD_UNKNOWN_CA || alert == SSL_AD_CERTIFICATE_REQUIRED)
+        alert == SSL_AD_CERTIFICATE_REQUIRED)
         return NET_CAUSE_OWN_CERT_REJECTED;
     return number == SSL_R_WRONG_VERSION_NUMBER ? NET_CAUSE_NOT_TLS : NET_CAUSE_OTHER;
 }

@@ -99,6 +99,13 @@ enum link_trouble {
     LINK_REJECTED,    /* the server rejects this member as a peer */
 };
 
+/* Whose CA is not trusted, if that is why a TLS handshake fails. */
+enum link_distrust {
+    DISTRUST_NONE,
+    DISTRUST_PEER_CA, /* by this member */
+    DISTRUST_OWN_CA,  /* by the peer */
+};
+
 /* The state of the links with one peer, and their counters since it became one. */
 struct world_link {
     bool up;
@@ -108,8 +115,9 @@ struct world_link {
     uint64_t heard_ns;    /* when bytes last came from it, by `now`; 0: never */
     bool foreign;         /* the last attempt reached a member of another cluster */
     enum link_trouble trouble;
-    const char *reason; /* readable, unless LINK_FINE; valid for this iteration */
-    uint64_t connects;  /* links established by us */
+    enum link_distrust distrust; /* with LINK_TLS */
+    const char *reason;          /* readable, unless LINK_FINE; valid for this iteration */
+    uint64_t connects;           /* links established by us */
     uint64_t messages_sent;
     uint64_t messages_dropped; /* not connected, or the queue was full */
     uint64_t messages_received;

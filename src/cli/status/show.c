@@ -216,6 +216,8 @@ static const char *tls_advice(json_int_t cause)
         [NET_CAUSE_CERT_UNTRUSTED] =
             "Check the member's certificate, and pass the CA that signed it with --cacert.",
         [NET_CAUSE_OWN_CERT_EXPIRED] = "Renew the certificate in --cert.",
+        [NET_CAUSE_OWN_CERT_UNTRUSTED] =
+            "Pass a client certificate that the member trusts with --cert and --key.",
         [NET_CAUSE_OWN_CERT_REJECTED] =
             "Pass a client certificate that the member trusts with --cert and --key.",
     };

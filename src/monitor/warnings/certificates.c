@@ -126,39 +126,43 @@ static void find_port(const struct view *view, enum port port, struct cluster_he
     member_set untrusted = members_with_fault(view, port, CERTIFICATE_FILES_UNTRUSTED);
     member_set generated = expired & members_that_generate(view, port);
     expired &= ~generated;
-    if (generated != 0)
+    if (generated != 0) {
         health_warn(health, "certificate expired", generated,
                     "the generated %s certificate of %s has expired: clients that verify it cannot "
-                    "open new connections\n" REGENERATE,
-                    ports[port].name, view_names(view, generated, " and ").text,
-                    view_names(view, generated, " and ").text);
+                    "open new connections",
+                    ports[port].name, view_names(view, generated, " and ").text);
+        health_advise(health, REGENERATE, view_names(view, generated, " and ").text);
+    }
     if (expired != 0) {
-        health_warn(
-            health, "certificate expired", expired,
-            "the %s certificate of %s has expired: until it or its CA is renewed, %s\n"
+        health_warn(health, "certificate expired", expired,
+                    "the %s certificate of %s has expired: until it or its CA is renewed, %s",
+                    ports[port].name, view_names(view, expired, " and ").text, ports[port].effect);
+        health_advise(
+            health,
             "Restart no member now. Put a valid certificate and CA into the files of %s. " RELOADED,
-            ports[port].name, view_names(view, expired, " and ").text, ports[port].effect,
             ports[port].flags);
         described_advise(view, health, REMEDY_EXPIRED);
     }
     if (invalid != 0) {
         health_warn(health, "certificate files", invalid,
                     "the %s certificate files of %s are unusable: the previous ones work only "
-                    "until a restart\n"
-                    "Restart no member now. The log gives the reason, at \"cannot reload "
-                    "certificates\". Repair "
-                    "the files of %s. " RELOADED,
-                    ports[port].name, view_names(view, invalid, " and ").text, ports[port].flags);
+                    "until a restart",
+                    ports[port].name, view_names(view, invalid, " and ").text);
+        health_advise(health,
+                      "Restart no member now. The log gives the reason, at \"cannot reload "
+                      "certificates\". Repair the files of %s. " RELOADED,
+                      ports[port].flags);
         described_advise(view, health, REMEDY_CERTIFICATES);
     }
     if (untrusted != 0) {
-        health_warn(
-            health, "certificate files", untrusted,
-            "the %s certificate of %s is no longer trusted: its own CA file or CRL rejects it, or "
-            "it is not valid yet\n"
-            "Restart no member now. Make the files of %s match; while you change the CA, every "
-            "member must trust both the old and the new one. " RELOADED,
-            ports[port].name, view_names(view, untrusted, " and ").text, ports[port].flags);
+        health_warn(health, "certificate files", untrusted,
+                    "the %s certificate of %s is no longer trusted: its own CA file or CRL rejects "
+                    "it, or it is not valid yet",
+                    ports[port].name, view_names(view, untrusted, " and ").text);
+        health_advise(health,
+                      "Restart no member now. Make the files of %s match; while you change the CA, "
+                      "every member must trust both the old and the new one. " RELOADED,
+                      ports[port].flags);
         described_advise(view, health, REMEDY_CERTIFICATES);
     }
 }
@@ -171,11 +175,14 @@ void health_find_certificates(const struct view *view, struct cluster_health *he
     if (failing != 0) {
         health_warn(health, "certificate files", failing,
                     "new peer connections fail with the certificate files of %s: open ones still "
-                    "work, but a member that restarts cannot reconnect\n"
-                    "Restart no member now. The members' logs give the reason, at \"a new TLS "
-                    "connection to a peer would fail\". Correct the files of %s; while you change "
-                    "the CA, every member must trust both the old and the new one. " RELOADED,
-                    view_names(view, failing, " and ").text, ports[PORT_MEMBERS].flags);
+                    "work, but a member that restarts cannot reconnect",
+                    view_names(view, failing, " and ").text);
+        health_advise(
+            health,
+            "Restart no member now. The members' logs give the reason, at \"a new TLS connection "
+            "to a peer would fail\". Correct the files of %s; while you change the CA, every "
+            "member must trust both the old and the new one. " RELOADED,
+            ports[PORT_MEMBERS].flags);
         described_advise(view, health, REMEDY_CERTIFICATES);
     }
     find_port(view, PORT_CLIENTS, health);
@@ -183,16 +190,17 @@ void health_find_certificates(const struct view *view, struct cluster_health *he
         return;
     if (members_that_generate(view, first.port) & MEMBER_BIT(first.member)) {
         health_notice(health, "certificate expiring", MEMBER_BIT(first.member),
-                      "the generated %s certificate of %s expires in %s\n" REGENERATE,
-                      ports[first.port].name, view->members[first.member].name,
-                      span_of(first.expires_s - view->wall_ms / 1000).text,
-                      view->members[first.member].name);
+                      "the generated %s certificate of %s expires in %s", ports[first.port].name,
+                      view->members[first.member].name,
+                      span_of(first.expires_s - view->wall_ms / 1000).text);
+        health_advise(health, REGENERATE, view->members[first.member].name);
     } else {
         health_notice(health, "certificate expiring", MEMBER_BIT(first.member),
-                      "the %s certificate of %s, or its CA, expires in %s\n"
+                      "the %s certificate of %s, or its CA, expires in %s", ports[first.port].name,
+                      view->members[first.member].name,
+                      span_of(first.expires_s - view->wall_ms / 1000).text);
+        health_advise(health,
                       "Renew the files of %s, and check the other certificates too. " RELOADED,
-                      ports[first.port].name, view->members[first.member].name,
-                      span_of(first.expires_s - view->wall_ms / 1000).text,
                       ports[first.port].flags);
         described_advise(view, health, REMEDY_RENEWAL);
     }
@@ -218,21 +226,18 @@ void health_find_expiry(const struct view *view, struct cluster_health *health)
         struct names names = view_names(view, urgent, " and ");
         if ((urgent & ~members_that_generate(view, port)) == 0) {
             health_warn(health, "certificate expiring", urgent,
-                        "the generated %s certificate of %s expires in %s\n" REGENERATE,
-                        ports[port].name, names.text, span_of(left_s).text, names.text);
+                        "the generated %s certificate of %s expires in %s", ports[port].name,
+                        names.text, span_of(left_s).text);
+            health_advise(health, REGENERATE, names.text);
             continue;
         }
         health_warn(health, "certificate expiring", urgent,
-                    "the %s certificate of %s expires in %s: unless it or its CA is renewed, %s\n"
-                    "Renew the files of %s now. " RELOADED,
-                    ports[port].name, names.text, span_of(left_s).text, ports[port].effect,
-                    ports[port].flags);
+                    "the %s certificate of %s expires in %s: unless it or its CA is renewed, %s",
+                    ports[port].name, names.text, span_of(left_s).text, ports[port].effect);
+        health_advise(health, "Renew the files of %s now. " RELOADED, ports[port].flags);
         described_advise(view, health, REMEDY_RENEWAL);
     }
 }
-
-#define ARCHIVER_CERTIFICATE "the archiver's certificate, or its CA, "
-#define RENEW_ARCHIVER "Renew the files of its --cert and --key. " RELOADED
 
 void health_find_archiver_certificate(const struct view *view, const struct report_tls *tls,
                                       struct cluster_health *health)
@@ -242,16 +247,17 @@ void health_find_archiver_certificate(const struct view *view, const struct repo
     if (state == CERTIFICATE_VALID)
         return;
     if (state == CERTIFICATE_EXPIRED)
-        health_warn(health, "certificate expired", 0,
-                    ARCHIVER_CERTIFICATE
-                    "has expired: it cannot open new connections\n" RENEW_ARCHIVER);
+        health_warn(
+            health, "certificate expired", 0,
+            "the archiver's certificate, or its CA, has expired: it cannot open new connections");
     else if (left_s <= warning_s(tls))
         health_warn(health, "certificate expiring", 0,
-                    ARCHIVER_CERTIFICATE
-                    "expires in %s: unless it is renewed, backups stop\n" RENEW_ARCHIVER,
+                    "the archiver's certificate, or its CA, expires in %s: unless it is renewed, "
+                    "backups stop",
                     span_of(left_s).text);
     else
         health_notice(health, "certificate expiring", 0,
-                      ARCHIVER_CERTIFICATE "expires in %s\n" RENEW_ARCHIVER, span_of(left_s).text);
+                      "the archiver's certificate, or its CA, expires in %s", span_of(left_s).text);
+    health_advise(health, "Renew the files of its --cert and --key. " RELOADED);
     described_advise(view, health, REMEDY_RENEWAL);
 }

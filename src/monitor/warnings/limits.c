@@ -30,8 +30,10 @@ void health_find_limits(const struct view *view, struct cluster_health *health)
             if (view->members[i].reported && (view->members[i].report.limits_hit >> kind & 1))
                 hit |= MEMBER_BIT(i);
         }
-        if (hit != 0)
-            health_warn(health, "limit", 0, "%s: on %s, within the last %d s\n%s", kinds[kind].text,
-                        view_names(view, hit, " and ").text, LIMIT_RECENT_S, kinds[kind].advice);
+        if (hit != 0) {
+            health_warn(health, "limit", 0, "%s: on %s, within the last %d s", kinds[kind].text,
+                        view_names(view, hit, " and ").text, LIMIT_RECENT_S);
+            health_advise(health, "%s", kinds[kind].advice);
+        }
     }
 }

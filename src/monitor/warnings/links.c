@@ -4,11 +4,11 @@
 void health_warn_connecting(const struct view *view, uint32_t index, member_set peers,
                             struct cluster_health *health)
 {
-    health_warn(health, "connecting", MEMBER_BIT(index),
-                "%s is not connected to %s yet: a member has just started, or a connection has "
-                "just closed\n"
-                "Wait a few seconds, and check again.",
-                view->members[index].name, view_names(view, peers, " and ").text);
+    health_warn(
+        health, "connecting", MEMBER_BIT(index),
+        "%s is not connected to %s yet: a member has just started, or a connection has just closed",
+        view->members[index].name, view_names(view, peers, " and ").text);
+    health_advise(health, "Wait a few seconds, and check again.");
 }
 
 /* The live members that this one does not hear. A link cut in both directions is attributed to its
@@ -16,9 +16,14 @@ void health_warn_connecting(const struct view *view, uint32_t index, member_set 
 static member_set unheard(const struct cluster_health *health, uint32_t index, bool one_way)
 {
     member_set found = 0;
-    for (uint32_t i = one_way ? 0 : index; i < MEMBERS_MAX && (health->alive & MEMBER_BIT(index));
-         i++)
-        found |= ((health->hears[i] & MEMBER_BIT(index)) != 0) == one_way ? MEMBER_BIT(i) : 0;
+    if (!(health->alive & MEMBER_BIT(index)))
+        return 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        bool heard_there = (health->hears[i] & MEMBER_BIT(index)) != 0;
+        bool cut_both_ways = !heard_there && i >= index;
+        if (one_way ? heard_there : cut_both_ways)
+            found |= MEMBER_BIT(i);
+    }
     return found & health->alive & ~health->hears[index];
 }
 
@@ -38,7 +43,7 @@ static member_set long_unheard(const struct view *view, uint32_t hearer, member_
     return senders;
 }
 
-void health_find_connecting(const struct view *view, struct cluster_health *health)
+static void find_connecting(const struct view *view, struct cluster_health *health)
 {
     for (uint32_t i = 0; i < view->configuration->count; i++) {
         member_set senders = unheard(health, i, true) | unheard(health, i, false);
@@ -64,8 +69,37 @@ static bool tls_fails(const struct view *view, member_set dialers, member_set ta
     return false;
 }
 
+/* `peer_url` is that of one of the `deaf` members, which do not hear the `senders`. */
+static void warn_of_cut(const struct view *view, member_set senders, member_set deaf, bool one_way,
+                        const char *peer_url, struct cluster_health *health)
+{
+    struct names from = view_names(view, senders, " and ");
+    struct names to = view_names(view, deaf, " and ");
+    if (tls_fails(view, senders, deaf) || tls_fails(view, deaf, senders)) {
+        health_warn(health, "certificate", deaf | senders,
+                    "%s cannot hear %s: the TLS handshake between them fails", to.text, from.text);
+        health_advise(health,
+                      "Their logs give the reason, at \"cannot reach a peer\". Each must have the "
+                      "other's CA in --peer-trusted-ca-file, and a valid certificate for its own "
+                      "address. Changed files are reloaded without a restart.");
+        described_advise(view, health, REMEDY_CERTIFICATES);
+    } else if (one_way) {
+        health_warn(health, "cut one way", deaf,
+                    "%s cannot hear %s: the network between them is cut in one direction only",
+                    to.text, from.text);
+        health_advise(health, "Repair the network from %s to %s: check firewalls and routes to %s.",
+                      from.text, to.text, peer_url);
+    } else {
+        health_warn(health, "cut link", deaf | senders,
+                    "%s cannot hear %s: the network between them is cut", to.text, from.text);
+        health_advise(
+            health, "Repair the network from %s to %s and back: check firewalls and routes to %s.",
+            from.text, to.text, peer_url);
+    }
+}
+
 /* Members that cannot hear the same peers share one warning. */
-void health_find_cuts(const struct view *view, bool one_way, struct cluster_health *health)
+static void find_cuts(const struct view *view, bool one_way, struct cluster_health *health)
 {
     member_set told = 0;
     for (uint32_t a = 0; a < view->configuration->count; a++) {
@@ -73,27 +107,18 @@ void health_find_cuts(const struct view *view, bool one_way, struct cluster_heal
         member_set deaf = 0;
         if (senders == 0 || (told & MEMBER_BIT(a)))
             continue;
-        for (uint32_t b = a; b < view->configuration->count; b++)
-            deaf |=
-                long_unheard(view, b, unheard(health, b, one_way)) == senders ? MEMBER_BIT(b) : 0;
-        told |= deaf;
-        struct names from = view_names(view, senders, " and ");
-        struct names to = view_names(view, deaf, " and ");
-        if (tls_fails(view, senders, deaf) || tls_fails(view, deaf, senders)) {
-            health_warn(
-                health, "certificate", deaf | senders,
-                "%s cannot hear %s: the TLS handshake between them fails\n"
-                "Their logs give the reason, at \"cannot reach a peer\". Each must have the "
-                "other's CA in --peer-trusted-ca-file, and a valid certificate for its own "
-                "address. Changed files are reloaded without a restart.",
-                to.text, from.text);
-            described_advise(view, health, REMEDY_CERTIFICATES);
-            continue;
+        for (uint32_t b = a; b < view->configuration->count; b++) {
+            if (long_unheard(view, b, unheard(health, b, one_way)) == senders)
+                deaf |= MEMBER_BIT(b);
         }
-        health_warn(health, one_way ? "cut one way" : "cut link", one_way ? deaf : deaf | senders,
-                    "%s cannot hear %s: the network between them is cut%s\n"
-                    "Repair the network from %s to %s%s: check firewalls and routes to %s.",
-                    to.text, from.text, one_way ? " in one direction only" : "", from.text, to.text,
-                    one_way ? "" : " and back", view->members[a].peer_url);
+        told |= deaf;
+        warn_of_cut(view, senders, deaf, one_way, view->members[a].peer_url, health);
     }
+}
+
+void health_find_links(const struct view *view, struct cluster_health *health)
+{
+    find_cuts(view, true, health);
+    find_cuts(view, false, health);
+    find_connecting(view, health);
 }

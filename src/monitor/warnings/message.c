@@ -9,16 +9,16 @@
 
 struct span span_of(uint64_t seconds)
 {
+    static const struct {
+        uint64_t seconds;
+        const char *name;
+    } units[] = {{1, "s"}, {MINUTE_S, "min"}, {HOUR_S, "h"}, {DAY_S, "days"}};
     struct span span;
-    uint64_t unit = seconds < 2 * MINUTE_S ? 1
-                    : seconds < 2 * HOUR_S ? MINUTE_S
-                    : seconds < 2 * DAY_S  ? HOUR_S
-                                           : DAY_S;
-    (void)snprintf(span.text, sizeof span.text, "%" PRIu64 " %s", seconds / unit,
-                   unit == 1          ? "s"
-                   : unit == MINUTE_S ? "min"
-                   : unit == HOUR_S   ? "h"
-                                      : "days");
+    size_t unit = COUNT_OF(units) - 1;
+    while (unit > 0 && seconds < 2 * units[unit].seconds)
+        unit--;
+    (void)snprintf(span.text, sizeof span.text, "%" PRIu64 " %s", seconds / units[unit].seconds,
+                   units[unit].name);
     return span;
 }
 
@@ -27,8 +27,7 @@ struct span span_of_age(uint64_t age_ms)
     return span_of(max_u64(age_ms / 1000, 1));
 }
 
-/* Removes and returns the member whose name sorts first. Indexes follow ids, but readers expect
- * name order. */
+/* Indexes follow ids, but readers expect name order. */
 uint32_t view_take_first(const struct view *view, member_set *set)
 {
     uint32_t first = (uint32_t)__builtin_ctzll(*set);
@@ -47,7 +46,8 @@ struct names view_names(const struct view *view, member_set set, const char *las
     struct text text = text_of(names.text, sizeof names.text);
     while (set != 0) {
         uint32_t first = view_take_first(view, &set);
-        text_add(&text, text.size == 0 ? "" : set == 0 ? last : ", ");
+        if (text.size > 0)
+            text_add(&text, set == 0 ? last : ", ");
         text_add(&text, view->members[first].name);
     }
     return names;
@@ -57,13 +57,8 @@ __attribute__((format(printf, 4, 0))) static void describe(struct warning *warni
                                                            const char *kind, member_set members,
                                                            const char *format, va_list arguments)
 {
-    char both[4096];
-    (void)vsnprintf(both, sizeof both, format, arguments);
-    struct bytes rest = bytes_text(both);
-    warning->kind = kind;
-    warning->members = members;
-    (void)bytes_to_string(bytes_cut(&rest, '\n'), warning->text, sizeof warning->text);
-    (void)bytes_to_string(rest, warning->advice, sizeof warning->advice);
+    *warning = (struct warning){.kind = kind, .members = members};
+    (void)vsnprintf(warning->text, sizeof warning->text, format, arguments);
 }
 
 void health_warn(struct cluster_health *health, const char *kind, member_set members,
@@ -86,5 +81,20 @@ void health_notice(struct cluster_health *health, const char *kind, member_set m
     va_start(arguments, format);
     health->last = &health->notices[health->notices_count++];
     describe(health->last, kind, members, format, arguments);
+    va_end(arguments);
+}
+
+void health_advise(struct cluster_health *health, const char *format, ...)
+{
+    va_list arguments;
+    if (health->last == NULL)
+        return;
+    struct text advice = {.data = health->last->advice,
+                          .size = strlen(health->last->advice),
+                          .capacity = sizeof health->last->advice};
+    if (advice.size > 0)
+        text_add(&advice, " ");
+    va_start(arguments, format);
+    text_vprint(&advice, format, arguments);
     va_end(arguments);
 }

@@ -8,19 +8,9 @@
 #include "monitor/described.h"
 #include "monitor/health.h"
 
-#define TO_JOIN "all members in --initial-cluster and --initial-cluster-state existing or join"
-
 /* Restarted empty with its bootstrap flags, a member that began alone would create a second
- * cluster. Those from `synod init` never do. */
-static inline const char *to_join(const struct view *view)
-{
-    return view->described ? "its installed settings" : TO_JOIN;
-}
-
-static inline const char *and_to_join(const struct view *view)
-{
-    return view->described ? " and its installed settings" : ", " TO_JOIN;
-}
+ * cluster. Those from `synod init` never do, so their advice names the installed settings. */
+#define TO_JOIN "all members in --initial-cluster and --initial-cluster-state existing or join"
 
 /* A check with an `index` is about that member, whose report is current. */
 
@@ -46,6 +36,7 @@ void health_find_disk(const struct view *view, uint32_t index, struct cluster_he
 void health_find_divergence(const struct view *view, struct cluster_health *health);
 void health_find_doubt(const struct view *view, uint32_t index, struct cluster_health *health);
 void health_find_caller(const struct view *view, uint32_t index, struct cluster_health *health);
+/* Does the member report that it has diverged, or does it have a CORRUPT alarm? */
 bool view_has_diverged(const struct view *view, uint32_t index);
 
 /* imports.c */
@@ -55,8 +46,7 @@ void health_find_imports(const struct view *view, struct cluster_health *health)
 void health_find_limits(const struct view *view, struct cluster_health *health);
 
 /* links.c */
-void health_find_cuts(const struct view *view, bool one_way, struct cluster_health *health);
-void health_find_connecting(const struct view *view, struct cluster_health *health);
+void health_find_links(const struct view *view, struct cluster_health *health);
 void health_warn_connecting(const struct view *view, uint32_t index, member_set peers,
                             struct cluster_health *health);
 
@@ -67,7 +57,8 @@ void health_find_release(const struct view *view, uint32_t index, struct cluster
 void health_find_clock(const struct view *view, uint32_t index, struct cluster_health *health);
 
 /* quota.c */
-void health_find_quota(const struct view *view, struct cluster_health *health);
+void health_find_full_quota(const struct view *view, struct cluster_health *health);
+void health_find_low_quota(const struct view *view, struct cluster_health *health);
 
 /* votes.c */
 void health_find_vote(const struct view *view, uint32_t index, struct cluster_health *health);

@@ -58,6 +58,14 @@ static enum link_trouble dial_trouble(const struct peer *peer, int error)
     }
 }
 
+static enum link_distrust dial_distrust(const struct peer *peer, int error)
+{
+    enum net_cause cause = error == UV_EPROTO ? peer->real->net.cause : NET_CAUSE_OTHER;
+    if (cause == NET_CAUSE_CERT_UNTRUSTED)
+        return DISTRUST_PEER_CA;
+    return cause == NET_CAUSE_OWN_CERT_UNTRUSTED ? DISTRUST_OWN_CA : DISTRUST_NONE;
+}
+
 /* Logs why an attempt failed, once per reason and DIAL_REPEAT_NS, so an outage floods no log. */
 static void dial_log_failure(struct peer *peer, const char *what, int error)
 {
@@ -71,6 +79,7 @@ static void dial_log_failure(struct peer *peer, const char *what, int error)
     net_address_text(&peer->address, &address);
 
     peer->counters.trouble = dial_trouble(peer, error);
+    peer->counters.distrust = dial_distrust(peer, error);
     peer->counters.foreign = false;
     uint64_t now = real_world_now();
     bool repeated = strcmp(reason.data, peer->reason) == 0 && now < peer->reason_at;

@@ -256,9 +256,19 @@ static void a_tls_failure_is_not_called_a_cut(void **state)
     assert_int_equal(health.warnings_count, 1);
     begin();
     view.members[1].trouble = LINK_TLS;
-    view.members[1].reason = "the remote side rejected the TLS handshake: unknown CA";
+    view.members[1].distrust = DISTRUST_OWN_CA;
+    view.members[1].reason = "any wording";
     assert_string_equal(warning(), "certificate");
     assert_non_null(strstr(health.warnings[0].text, "m2 does not trust the CA of m1"));
+    view.members[1].distrust = DISTRUST_PEER_CA; /* m3 is heard, so m2 is to blame */
+    assert_string_equal(warning(), "certificate");
+    assert_non_null(strstr(health.warnings[0].text, "m2 has a wrong certificate"));
+    for (uint32_t i = 1; i < 3; i++) {
+        view.members[i].reported = false;
+        view.members[0].report.peers[i].connected = false;
+    }
+    assert_string_equal(warning(), "certificate");
+    assert_non_null(strstr(health.warnings[0].text, "m1 does not trust the CA of m2"));
 }
 
 static void a_smaller_quota_is_named(void **state)
