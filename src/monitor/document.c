@@ -1,5 +1,5 @@
 /* Writes /status.json. Like the metrics, it needs no authentication, because it contains no client
- * data. README.md describes its fields. */
+ * data. The manual describes its fields. */
 #include "monitor/internal.h"
 
 #include "monitor/shards.h"
@@ -37,9 +37,8 @@ json_t *document_id(uint64_t value)
 json_t *document_ids(const struct view *view, member_set set)
 {
     json_t *array = json_array();
-    for (; set != 0; set &= set - 1)
-        json_array_append_new(array,
-                              document_id(view->configuration->members[__builtin_ctzll(set)].id));
+    members_each (i, set)
+        json_array_append_new(array, document_id(view->configuration->members[i].id));
     return array;
 }
 

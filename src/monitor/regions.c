@@ -207,9 +207,9 @@ static struct plan_layout fastest(const struct view *view, const struct plan_wor
     struct plan_layout best = *now;
     struct plan_layout other = *now;
     double least = plan_times(world, now).request;
-    for (member_set left = possible_leaders(view, now->leader); left != 0; left &= left - 1) {
+    members_each (leader, possible_leaders(view, now->leader)) {
         for (unsigned mode = 0; mode < 2 * PLAN_READ_MODES; mode++) {
-            other.leader = (uint32_t)__builtin_ctzll(left);
+            other.leader = leader;
             other.reads = (enum plan_reads)(mode / 2);
             other.direct_acks = mode % 2 != 0;
             if (!plan_possible(&other))

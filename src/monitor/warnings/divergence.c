@@ -44,8 +44,8 @@ static void find_difference(const struct view *view, uint32_t index, struct clus
 {
     member_set others = conflicts_of(view, index);
     bool outnumbered = false;
-    for (member_set left = others; left != 0; left &= left - 1) {
-        member_set theirs = conflicts_of(view, (uint32_t)__builtin_ctzll(left));
+    members_each (other, others) {
+        member_set theirs = conflicts_of(view, other);
         outnumbered |= __builtin_popcountll(theirs) <= __builtin_popcountll(others);
     }
     if (!outnumbered)

@@ -31,9 +31,8 @@ struct span span_of_age(uint64_t age_ms)
 uint32_t view_take_first(const struct view *view, member_set *set)
 {
     uint32_t first = (uint32_t)__builtin_ctzll(*set);
-    for (uint32_t i = first; i < MEMBERS_MAX; i++) {
-        if ((*set & MEMBER_BIT(i)) &&
-            strverscmp(view->members[i].name, view->members[first].name) < 0)
+    members_each (i, *set) {
+        if (strverscmp(view->members[i].name, view->members[first].name) < 0)
             first = i;
     }
     *set &= ~MEMBER_BIT(first);
