@@ -23,6 +23,7 @@ static const struct {
     {ERROR_STOPPED, "etcdserver: server stopped"},
     {ERROR_INTERRUPTED, GRPC_OUTCOME_UNKNOWN},
     {ERROR_CORRUPT, "etcdserver: corrupt cluster"},
+    {ERROR_LEARNER, "etcdserver: rpc not supported for learner"},
     {ERROR_UNHEALTHY, "etcdserver: unhealthy cluster"},
     {ERROR_CUSTOM_QUORUMS, "synod: the cluster's custom quorums would be invalid"},
     {ERROR_TOO_MANY_MEMBERS, "synod: the cluster has the maximum number of members"},
@@ -72,6 +73,11 @@ enum server_error error_from_text(const char *text)
     bool interrupted = strstr(text, "context ") || strstr(text, "stopped") ||
                        strstr(text, "timed out") || strstr(text, "request cancelled");
     return interrupted ? ERROR_INTERRUPTED : ERROR_OTHER;
+}
+
+bool error_is_setup(const char *text)
+{
+    return strstr(text, GRPC_IN_SETUP) != NULL;
 }
 
 bool synod_is_login_failure(int grpc_code, const char *message)

@@ -3,6 +3,8 @@
 #ifndef SYNOD_CLIENT_ERROR_H
 #define SYNOD_CLIENT_ERROR_H
 
+#include <stdbool.h>
+
 enum server_error {
     ERROR_OTHER, /* or no error */
     ERROR_TOKEN_OLD,
@@ -15,6 +17,7 @@ enum server_error {
     ERROR_STOPPED,     /* the outcome is unknown */
     ERROR_INTERRUPTED, /* timed out or cancelled: the outcome is unknown */
     ERROR_CORRUPT,
+    ERROR_LEARNER,   /* a learner does not serve this method */
     ERROR_UNHEALTHY, /* a definite refusal of a membership change, despite its code */
     ERROR_CUSTOM_QUORUMS,
     ERROR_TOO_MANY_MEMBERS,
@@ -41,6 +44,9 @@ enum server_error {
 
 /* Classifies a status message, or the reason with which a watch was cancelled. */
 enum server_error error_from_text(const char *text);
+/* Does a member refuse the request because it serves only root until authentication is enabled?
+ * The error is then ERROR_NO_USER or ERROR_DENIED. */
+bool error_is_setup(const char *text);
 /* Skips the "rpc error: code = ... desc = " with which Go prints a status. */
 const char *error_unwrap(const char *text);
 

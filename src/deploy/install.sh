@@ -358,13 +358,15 @@ http_status() (
     true
 )
 
+# ask [FLAG]
 # Prints why the member must not stop, and returns 0 (it may), 1 (it must not) or 4 (no answer).
 ask() (
     set -f
+    format=${1-}
     certificate=$(current_settings | setting ETCD_CERT_FILE -) private=$(current_settings | setting ETCD_KEY_FILE -)
     demands=$(current_settings | setting ETCD_TRUSTED_CA_FILE -)
     for url in $(local_urls ETCD_LISTEN_METRICS_URLS) $(local_urls ETCD_LISTEN_CLIENT_URLS); do
-        set -- status --may-stop --endpoints "$url"
+        set -- status --may-stop --endpoints "$url" ${format:+"$format"}
         # The server is this host's own, and its certificate may have expired.
         case $url in https:*) set -- "$@" --insecure-skip-tls-verify ${demands:+--cert "$certificate" --key "$private"} ;; esac
         status=0
@@ -373,6 +375,16 @@ ask() (
     done
     return 4
 )
+
+# Is the cluster's first warning about a member in a restart loop?
+has_restart_loop() {
+    case $(ask --json) in
+    *'"kind":"restarting"'*) return 0 ;;
+    *'"kind":"'*) return 1 ;;
+    *"keeps restarting"*) return 0 ;; # release 0.7 prints no kind; delete this line with the next release
+    *) return 1 ;;
+    esac
+}
 
 is_ready() { is_active && [ "$(http_status /readyz)" != 503 ]; }
 
@@ -391,7 +403,10 @@ check_may_stop() {
         why=$(ask) || status=$?
         [ "$status" = 1 ] || break
         # Several rollouts in a row look like a restart loop, until that member has run for 90 s.
-        case $seconds,$why in 10,*"keeps restarting"*) seconds=100 && say "waiting up to $seconds s, because $why" ;; esac
+        if [ "$seconds" = 10 ] && has_restart_loop; then
+            seconds=100
+            say "waiting up to $seconds s, because $why"
+        fi
         [ "$(date +%s)" -lt $((began + seconds)) ] ||
             postpone 3 "$why. $installed. Repair what 'synod status' shows, and install again, as 'synod apply DIR --ssh'" \
                 "does. To accept an outage, add --force"

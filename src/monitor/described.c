@@ -46,35 +46,32 @@ void described_advise(const struct view *view, struct cluster_health *health, en
 
 void described_wait(struct replica_wait *wait)
 {
-    static const struct {
-        const char *from; /* how the remedy begins in replica/recovery/warnings.c */
-        const char *remedy;
-    } all[] = {
-        {"To create a new cluster, run",
-         "If the cluster exists, start its members, and run " APPLY ". If all hosts have lost "
-         "their data, restore a backup with " APPLY_RESTORE ". Only for a new cluster, run "
-         "`synod apply DIR --ssh --bootstrap`"},
-        {"Unless it is a member there",
-         "While that cluster has a quorum, " APPLY " adds this host, if DIR/cluster.yaml lists it. "
-         "If the quorum is lost for good, see `synod help recover`, or restore a backup "
-         "with " APPLY_RESTORE},
-        {"To create a cluster, restart",
-         "Run " APPLY ", which installs the same settings on all hosts, and adds this one to a "
-         "running cluster. Only for a new cluster, add --bootstrap"},
-        {"To restore the cluster instead",
-         "To restore the cluster instead, run " APPLY_RESTORE " again"},
+    static const char *const details[] = {
+        [CAUSE_NOT_ASKED] =
+            "this member has no data, has heard of no cluster, and creates none by itself. "
+            "If the cluster exists, start its members, and run " APPLY ". If all hosts have lost "
+            "their data, restore a backup with " APPLY_RESTORE ". Only for a new cluster, run "
+            "`synod apply DIR --ssh --bootstrap`",
+        [CAUSE_OTHER_SETTINGS] =
+            "no bootstrap is possible, because these members have other settings or run in another "
+            "cluster. Run " APPLY
+            ", which installs the same settings on all hosts, and adds this one to a running "
+            "cluster. Only for a new cluster, add --bootstrap",
+        [CAUSE_NOT_ADDED] =
+            "this member has no data, and never bootstraps, because a cluster may exist already. "
+            "While that cluster has a quorum, " APPLY
+            " adds this host, if DIR/cluster.yaml lists it. "
+            "If the quorum is lost for good, see `synod help recover`, or restore a backup "
+            "with " APPLY_RESTORE,
+        [CAUSE_RESTORED] =
+            "this member was restored from a backup, but has heard of a running cluster, so it "
+            "never bootstraps. It joins if that cluster began with this data directory: start the "
+            "other members. To restore the cluster instead, run " APPLY_RESTORE " again",
     };
-    for (size_t i = 0; i < COUNT_OF(all); i++) {
-        char *from = strstr(wait->detail, all[i].from);
-        if (from == NULL)
-            continue;
-        char line[sizeof wait->detail];
-        struct text text = text_of(line, sizeof line);
-        const char *members = strstr(from, " (members: ");
-        text_bytes(&text, bytes_of(wait->detail, (size_t)(from - wait->detail)));
-        text_add(&text, all[i].remedy);
-        text_add(&text, members != NULL ? members : "");
-        memcpy(wait->detail, line, text.size + 1);
+    if ((size_t)wait->cause >= COUNT_OF(details) || details[wait->cause] == NULL)
         return;
-    }
+    struct text detail = text_of(wait->detail, sizeof wait->detail);
+    text_add(&detail, details[wait->cause]);
+    if (wait->members[0] != '\0')
+        text_print(&detail, " (members: %s)", wait->members);
 }

@@ -24,7 +24,7 @@ enum remedy {
 
 /* In such a cluster, replaces the advice of the warning or notice that was added last. */
 void described_advise(const struct view *view, struct cluster_health *health, enum remedy remedy);
-/* Replaces the remedy in the replica's explanation. */
+/* Replaces the replica's explanation, if its remedy differs in such a cluster. */
 void described_wait(struct replica_wait *wait);
 
 #endif

@@ -33,6 +33,9 @@ const char *grpc_code_name(unsigned code);
 /* In synod.v1, GRPC_UNKNOWN with this message prefix means that a write may have been applied. */
 #define GRPC_OUTCOME_UNKNOWN "synod: outcome unknown"
 
+/* Part of each refusal by a member that serves only root (machine/auth/setup.h). */
+#define GRPC_IN_SETUP "until authentication is enabled"
+
 /* Clients recognize these errors by how their texts begin. The request has changed nothing. */
 #define GRPC_PREFIX_MOVED_HEAD "synod: prefix moved"
 #define GRPC_PREFIX_MOVING_HEAD "synod: prefix is moving"

@@ -333,6 +333,17 @@ enum replica_state {
     REPLICA_REMOVED,
 };
 
+/* The explanations in replica_wait whose remedy depends on how the cluster is deployed. */
+enum replica_cause {
+    CAUSE_OTHER,
+    CAUSE_NOT_ASKED,       /* for a bootstrap */
+    CAUSE_PEERS_NOT_ASKED, /* likewise */
+    CAUSE_OTHER_SETTINGS,  /* other initial members have them, or run in another cluster */
+    CAUSE_NOT_ADDED,
+    CAUSE_RESTORED, /* from a backup, but it has heard of a running cluster */
+    CAUSE_MAY_REJOIN,
+};
+
 /* Whether the member belongs to a cluster, and if not, what it waits for. */
 struct replica_wait {
     enum replica_state state;
@@ -340,6 +351,8 @@ struct replica_wait {
     uint64_t cluster;    /* its own, or the one that it would create or has heard of; 0: unknown */
     const char *summary; /* a few words; NULL for a member */
     char detail[768];    /* the cause and the remedy; empty for a member */
+    enum replica_cause cause;
+    char members[512]; /* the names that end `detail`; empty: none */
 };
 
 void replica_wait(const struct replica *replica, struct replica_wait *ret_wait);

@@ -195,7 +195,6 @@ void peer_report(struct peer *peer);
 /* Logs a line about a peer; `address` and `reason` may be NULL. */
 void peer_log(const struct peer *peer, enum log_level level, const char *message,
               const char *address, const char *reason);
-#define PEER_OTHER_CLUSTER "rejected by the peer: it belongs to another cluster"
 /* Encodes a handshake message from this member. */
 void peer_handshake(const struct real_world *real, enum handshake_kind kind, uint16_t to,
                     uint8_t ret_raw[HANDSHAKE_SIZE]);

@@ -203,7 +203,7 @@ static enum exit_code promote(struct change *change)
     request.id = change->member->id;
     request.synod_era = change->era;
     enum exit_code code = carry_out(change, &rpc_member_promote, &request.base, "promoted");
-    if (strstr(change->session->rpc.status.message, "not supported for learner") != NULL)
+    if (change->session->rpc.status.error == ERROR_LEARNER)
         fputs("A learner cannot promote itself. Pass only voting members in --endpoints.\n",
               stderr);
     return code;

@@ -50,9 +50,13 @@ enum exit_code may_stop_ask(struct session *session, const struct options *optio
         return EXIT_CODE_UNREACHABLE;
     bool may = may_stop(document);
     const char *name = field_text(status_member(document, field_id(document, "member")), "name");
-    const char *headline = field_text(json_object_get(document, "verdict"), "text");
+    const json_t *verdict = json_object_get(document, "verdict");
+    const char *headline = field_text(verdict, "text");
     if (session->json) {
-        json_t *answer = json_pack("{ss sb ss}", "name", name, "may_stop", may, "text", headline);
+        const char *kind =
+            field_text(json_array_get(json_object_get(verdict, "findings"), 0), "kind");
+        json_t *answer = json_pack("{ss sb ss ss}", "name", name, "may_stop", may, "text", headline,
+                                   "kind", kind);
         json_dumpf(answer, stdout, JSON_COMPACT | JSON_ENSURE_ASCII);
         json_decref(answer);
         putchar('\n');

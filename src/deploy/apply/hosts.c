@@ -26,6 +26,22 @@ static enum host_state state_of(const Synod__StateResponse *response)
     return known ? states[response->state] : HOST_SILENT;
 }
 
+static enum host_cause cause_of(const Synod__StateResponse *response)
+{
+    static const enum host_cause causes[] = {
+        [SYNOD__STATE_RESPONSE__CAUSE__NOT_ASKED] = HOST_CAUSE_NOT_ASKED,
+        [SYNOD__STATE_RESPONSE__CAUSE__PEERS_NOT_ASKED] = HOST_CAUSE_PEERS_NOT_ASKED,
+        [SYNOD__STATE_RESPONSE__CAUSE__OTHER_SETTINGS] = HOST_CAUSE_OTHER_SETTINGS,
+        [SYNOD__STATE_RESPONSE__CAUSE__NOT_ADDED] = HOST_CAUSE_NOT_ADDED,
+        [SYNOD__STATE_RESPONSE__CAUSE__MAY_REJOIN] = HOST_CAUSE_MAY_REJOIN,
+    };
+    if (response == NULL || (unsigned)response->cause >= COUNT_OF(causes))
+        return HOST_CAUSE_OTHER;
+    if (response->cause == SYNOD__STATE_RESPONSE__CAUSE__UNSTATED)
+        return plan_old_cause(response->detail);
+    return causes[response->cause];
+}
+
 static bool lists_others(const struct description *description,
                          const Synod__StateResponse *response)
 {
@@ -42,6 +58,7 @@ static void host_update(struct apply *apply, struct plan_host *host, const struc
 {
     const Synod__StateResponse *response = (const void *)rpc->response;
     host->state = state_of(response);
+    host->cause = cause_of(response);
     host->cluster_id = response != NULL ? response->cluster_id : 0;
     host->member_id = response != NULL ? response->member_id : 0;
     host->other_list = response != NULL && lists_others(&apply->description, response);

@@ -46,19 +46,21 @@ bool plan_has_member(const struct plan_view *view)
     return count_hosts(view, HOST_MEMBER) > 0;
 }
 
-/* An empty host's own text tells the operator to run `synod apply`. */
+/* For these causes, the host's own text tells the operator to run `synod apply`. */
 const char *plan_host_detail(const struct plan_host *host)
 {
-    if (strstr(host->detail, "`synod apply") == NULL)
-        return host->state == HOST_MEMBER ? "it is a member" : host->detail;
-    if (strstr(host->detail, "other settings") != NULL)
-        return "it is empty, and other hosts have other settings or run in another cluster";
-    return host->state == HOST_REMOVED ? "it was removed"
-           : host->state == HOST_AWAITS_ADD
-               ? "it is empty, has heard of a cluster, and waits to join it"
-           : host->state == HOST_AWAITS_BOOTSTRAP
-               ? "it is empty, and has heard of no cluster"
-               : "it is empty, and waits until all hosts were asked for the bootstrap";
+    static const char *const details[] = {
+        [HOST_CAUSE_NOT_ASKED] = "it is empty, and has heard of no cluster",
+        [HOST_CAUSE_PEERS_NOT_ASKED] =
+            "it is empty, and waits until all hosts were asked for the bootstrap",
+        [HOST_CAUSE_OTHER_SETTINGS] =
+            "it is empty, and other hosts have other settings or run in another cluster",
+        [HOST_CAUSE_NOT_ADDED] = "it is empty, has heard of a cluster, and waits to join it",
+        [HOST_CAUSE_MAY_REJOIN] = "it was removed",
+    };
+    if (host->cause != HOST_CAUSE_OTHER)
+        return details[host->cause];
+    return host->state == HOST_MEMBER ? "it is a member" : host->detail;
 }
 
 void plan_advise_install(const struct plan_view *view, bool bootstrap, struct text *why)

@@ -19,11 +19,22 @@ enum host_state {
     HOST_REMOVED,
 };
 
+/* Why a host is no member (StateResponse.Cause in proto/synod.proto). */
+enum host_cause {
+    HOST_CAUSE_OTHER, /* only its `detail` tells */
+    HOST_CAUSE_NOT_ASKED,
+    HOST_CAUSE_PEERS_NOT_ASKED,
+    HOST_CAUSE_OTHER_SETTINGS,
+    HOST_CAUSE_NOT_ADDED,
+    HOST_CAUSE_MAY_REJOIN,
+};
+
 /* A host that the description lists, and what it says about itself. */
 struct plan_host {
     const char *name;
     char peer_url[PLAN_URL_SIZE];
     enum host_state state;
+    enum host_cause cause;
     uint64_t cluster_id; /* before a bootstrap, the one that it would form; 0: unknown */
     uint64_t member_id;
     bool other_list;           /* its initial members are not the listed hosts */
@@ -107,6 +118,8 @@ bool plan_describe_hosts(const struct plan_view *view, struct text *why);
 void plan_advise_install(const struct plan_view *view, bool bootstrap, struct text *why);
 /* What the host waits for, or why it is silent. */
 const char *plan_host_detail(const struct plan_host *host);
+/* old_cause.c: the cause in the detail of a member of release 0.7. */
+enum host_cause plan_old_cause(const char *detail);
 /* Members and hosts are matched by peer URL. NULL: there is none. */
 const struct plan_member *plan_member_of(const struct plan_view *view,
                                          const struct plan_host *host);

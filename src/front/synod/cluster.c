@@ -27,6 +27,14 @@ static void state_reply(struct call *call)
         [REPLICA_AWAITS_ADD] = SYNOD__STATE_RESPONSE__STATE__AWAITS_ADD,
         [REPLICA_MEMBER] = SYNOD__STATE_RESPONSE__STATE__MEMBER,
         [REPLICA_REMOVED] = SYNOD__STATE_RESPONSE__STATE__REMOVED};
+    static const Synod__StateResponse__Cause causes[] = {
+        [CAUSE_OTHER] = SYNOD__STATE_RESPONSE__CAUSE__OTHER,
+        [CAUSE_NOT_ASKED] = SYNOD__STATE_RESPONSE__CAUSE__NOT_ASKED,
+        [CAUSE_PEERS_NOT_ASKED] = SYNOD__STATE_RESPONSE__CAUSE__PEERS_NOT_ASKED,
+        [CAUSE_OTHER_SETTINGS] = SYNOD__STATE_RESPONSE__CAUSE__OTHER_SETTINGS,
+        [CAUSE_NOT_ADDED] = SYNOD__STATE_RESPONSE__CAUSE__NOT_ADDED,
+        [CAUSE_RESTORED] = SYNOD__STATE_RESPONSE__CAUSE__RESTORED,
+        [CAUSE_MAY_REJOIN] = SYNOD__STATE_RESPONSE__CAUSE__MAY_REJOIN};
     struct replica *replica = call->front->replica;
     struct arena *arena = &call->front->arena;
     struct replica_wait wait;
@@ -42,6 +50,7 @@ static void state_reply(struct call *call)
     reply.cluster_id = wait.cluster;
     reply.member_id = wait.state == REPLICA_AWAITS_ADD ? 0 : replica_header(replica).member;
     reply.detail = wait.detail;
+    reply.cause = causes[wait.cause];
     reply.initial_peer_urls = urls;
     if (wait.state == REPLICA_AWAITS_REQUEST || wait.state == REPLICA_BOOTSTRAPS) {
         uint32_t count;

@@ -10,12 +10,14 @@
 
 static const struct rpc_method rpc_import_limits = {
     "/synod.v1.Import/Limits", &synod__v1__import_limits_response__descriptor, NULL};
+static const struct rpc_method rpc_alarms = {"/etcdserverpb.Maintenance/Alarm",
+                                             &etcdserverpb__alarm_response__descriptor, NULL};
 static const Synod__V1__ImportLimitsRequest empty = SYNOD__V1__IMPORT_LIMITS_REQUEST__INIT;
 
 bool check_needs_root(const struct grpc_status *status)
 {
     return (status->code == GRPC_PERMISSION_DENIED || status->error == ERROR_NO_USER) &&
-           strstr(status->message, "until authentication is enabled") == NULL;
+           !error_is_setup(status->message);
 }
 
 /* NULL after a failure, or from etcd or a proxy, which lack some methods. */
@@ -37,6 +39,17 @@ static const void *ask(struct import *import, const struct rpc_method *method)
     return session_response(import->session);
 }
 
+/* An empty request lists the alarms. */
+static bool has_space_alarm(struct import *import)
+{
+    const Etcdserverpb__AlarmResponse *list = ask(import, &rpc_alarms);
+    for (size_t i = 0; list != NULL && i < list->n_alarms; i++) {
+        if (list->alarms[i]->alarm == ETCDSERVERPB__ALARM_TYPE__NOSPACE)
+            return true;
+    }
+    return false;
+}
+
 struct space {
     uint64_t quota;     /* 0: none, or unknown */
     uint64_t own_quota; /* of the member in use */
@@ -53,8 +66,7 @@ static struct space target_space(struct import *import)
         return (struct space){0};
     struct space space = {.quota = (uint64_t)status->dbsizequota, .used = (uint64_t)status->dbsize};
     space.own_quota = space.quota;
-    for (size_t i = 0; i < status->n_errors; i++)
-        space.alarm |= strstr(status->errors[i], "alarm:NOSPACE") != NULL;
+    space.alarm = status->n_errors > 0 && has_space_alarm(import);
     json_t *document = status_parse(ask(import, &rpc_health));
     const json_t *member;
     for (size_t i = 0; (member = status_member_at(document, i)) != NULL; i++) {

@@ -37,30 +37,42 @@ static member_set not_restored(const struct replica *r)
 }
 
 /* For an empty member with --initial-cluster-state join. NULL: the usual texts apply. */
-static const char *on_request_text(const struct replica *r, member_set *ret_members)
+static const char *on_request_text(const struct replica *r, member_set *ret_members,
+                                   enum replica_cause *ret_cause)
 {
     *ret_members = voter_is_new(r) ? bootstrap_foreign(r) : 0;
-    if (voter_is_waiting(r))
+    if (voter_is_waiting(r)) {
+        *ret_cause = CAUSE_NOT_ADDED;
         return awaits_add;
-    if (*ret_members != 0)
+    }
+    if (*ret_members != 0) {
+        *ret_cause = CAUSE_OTHER_SETTINGS;
         return "no bootstrap is possible, because these members have other settings or run in "
                "another cluster. To create a cluster, restart all members with the same "
                "--initial-cluster, --initial-cluster-token and --engine, and then ask for a "
                "bootstrap. To join their cluster, add this member with " TO_ADD;
-    if (r->metadata->vote.held)
+    }
+    if (r->metadata->vote.held) {
+        *ret_cause = CAUSE_NOT_ASKED;
         return "this member has no data, has heard of no cluster, and creates none by itself. To "
                "create a new cluster, run `synod apply DIR --bootstrap`, or set bootstrap=true in "
                "the Helm chart. If the cluster exists, do not: start its members, and check that "
                "--initial-cluster lists one of them";
+    }
     return NULL;
 }
 
 /* For a restored cluster that has not bootstrapped. NULL: the usual texts apply. */
-static const char *restore_text(const struct replica *r, member_set *ret_members)
+static const char *restore_text(const struct replica *r, member_set *ret_members,
+                                enum replica_cause *ret_cause)
 {
     *ret_members = 0;
+    if (voter_is_waiting(r) && voter_is_restored(r)) {
+        *ret_cause = CAUSE_RESTORED;
+        return restored_waits;
+    }
     if (voter_is_waiting(r))
-        return voter_is_restored(r) ? restored_waits : NULL;
+        return NULL;
     *ret_members = not_restored(r);
     if (*ret_members == 0)
         return NULL;
@@ -94,13 +106,15 @@ static const char *lost_text(const struct replica *r, member_set *silent)
            "members, and see synod status";
 }
 
-/* NULL if there is nothing to report. `ret_members` gets the members that the message refers to. */
-static const char *warning_text(const struct replica *r, member_set *ret_members)
+/* NULL if there is nothing to report. `ret_members` gets the members that the message refers to.
+ * `ret_cause` is set only if the message has a code. */
+static const char *warning_text(const struct replica *r, member_set *ret_members,
+                                enum replica_cause *ret_cause)
 {
     bool is_new = r->metadata->vote.status == VOTER_NEW;
-    const char *text = restore_text(r, ret_members);
+    const char *text = restore_text(r, ret_members, ret_cause);
     if (text == NULL && r->config.on_request && is_empty(r))
-        text = on_request_text(r, ret_members);
+        text = on_request_text(r, ret_members, ret_cause);
     if (text != NULL)
         return text;
     *ret_members = others(r) & ~reported(r, VOTER_UNKNOWN) & ~(is_new ? r->config.absent : 0);
@@ -132,6 +146,7 @@ static const char *warning_text(const struct replica *r, member_set *ret_members
     *ret_members = reported(r, VOTER_LOST);
     if (is_new && (*ret_members & ~without_data(r)) != 0) {
         *ret_members &= ~without_data(r);
+        *ret_cause = CAUSE_PEERS_NOT_ASKED;
         return "waiting for these initial members to be asked for the bootstrap too. A member "
                "forgets the request when it restarts: run `synod apply DIR --bootstrap` again";
     }
@@ -162,10 +177,11 @@ static const char *warning_text(const struct replica *r, member_set *ret_members
 void voter_warn(struct replica *r, uint64_t now)
 {
     member_set members;
+    enum replica_cause cause;
     const char *what = NULL;
     if (!voter_is_intact(r) && !r->metadata->vote.refuses && now >= r->handshakes->warn_ns &&
         (members_vote(r) || r->metadata->vote.status == VOTER_NEW))
-        what = warning_text(r, &members);
+        what = warning_text(r, &members, &cause);
     if (what == NULL)
         return;
     r->handshakes->warn_ns = now + WARN_INTERVAL_NS;
@@ -181,6 +197,23 @@ static enum replica_state state_of(const struct replica *r)
     bool unconfirmed =
         voter_is_lost(r) && machine_slot(r->machine) == 0 && !metadata_cluster_exists(r);
     return voter_is_waiting(r) || unconfirmed ? REPLICA_AWAITS_ADD : REPLICA_MEMBER;
+}
+
+static const char *wait_text(const struct replica *r, enum replica_state state,
+                             member_set *ret_members, enum replica_cause *ret_cause)
+{
+    if (state == REPLICA_AWAITS_ADD && !voter_is_restored(r)) {
+        *ret_cause = CAUSE_NOT_ADDED;
+        return awaits_add;
+    }
+    if (state != REPLICA_REMOVED)
+        return warning_text(r, ret_members, ret_cause);
+    if (!r->config.rejoins)
+        return "this member was removed, and will shut down";
+    *ret_cause = CAUSE_MAY_REJOIN;
+    return "this member was removed, and serves no clients. Stop it, or add it again with `synod "
+           "apply DIR --prune` or `synod member add`. It then sets its data aside, and joins by "
+           "itself";
 }
 
 void replica_wait(const struct replica *r, struct replica_wait *ret_wait)
@@ -200,17 +233,11 @@ void replica_wait(const struct replica *r, struct replica_wait *ret_wait)
     member_set members = 0;
     if (state == REPLICA_MEMBER)
         return;
-    const char *what = state == REPLICA_AWAITS_ADD && !voter_is_restored(r) ? awaits_add
-                       : state != REPLICA_REMOVED ? warning_text(r, &members)
-                       : r->config.rejoins
-                           ? "this member was removed, and serves no clients. Stop it, or add it "
-                             "again with `synod apply DIR --prune` or `synod member add`. It then "
-                             "sets its data aside, and joins by itself"
-                           : "this member was removed, and will shut down";
+    const char *what = wait_text(r, state, &members, &ret_wait->cause);
     text_add(&detail, what != NULL ? what : "the initial members are bootstrapping the cluster");
     if (what != NULL && members != 0) {
-        text_add(&detail, " (members: ");
-        members_names(r, members, &detail);
-        text_add(&detail, ")");
+        struct text names = text_of(ret_wait->members, sizeof ret_wait->members);
+        members_names(r, members, &names);
+        text_print(&detail, " (members: %s)", ret_wait->members);
     }
 }

@@ -80,7 +80,6 @@ static void dial_log_failure(struct peer *peer, const char *what, int error)
 
     peer->counters.trouble = dial_trouble(peer, error);
     peer->counters.distrust = dial_distrust(peer, error);
-    peer->counters.foreign = false;
     uint64_t now = real_world_now();
     bool repeated = strcmp(reason.data, peer->reason) == 0 && now < peer->reason_at;
     if (peer->state == DIAL_UP || !repeated) {
@@ -113,8 +112,7 @@ static void dial_close(struct peer *peer)
     net_stream_close(&peer->stream);
 }
 
-/* A NULL `what` logs nothing. */
-void dial_fail(struct peer *peer, const char *what, int error)
+static void dial_give_up(struct peer *peer, const char *what, int error)
 {
     if (what != NULL)
         dial_log_failure(peer, what, error);
@@ -126,6 +124,14 @@ void dial_fail(struct peer *peer, const char *what, int error)
     peer_report(peer);
 }
 
+/* A NULL `what` logs nothing. */
+void dial_fail(struct peer *peer, const char *what, int error)
+{
+    if (what != NULL)
+        peer->counters.foreign = false;
+    dial_give_up(peer, what, error);
+}
+
 static const char *dial_refusal(uint16_t kind)
 {
     switch (kind) {
@@ -133,10 +139,10 @@ static const char *dial_refusal(uint16_t kind)
         return "rejected by the peer: it uses a different peer protocol version; stop all members "
                "and upgrade them together";
     case HANDSHAKE_WRONG_CLUSTER:
-        return PEER_OTHER_CLUSTER
-            "; compare --initial-cluster, --initial-cluster-token, --engine, restore flags "
-            "and the data directories of both; if the peer was rebuilt with "
-            "synod recover, this member must rejoin as a new member";
+        return "rejected by the peer: it belongs to another cluster; compare --initial-cluster, "
+               "--initial-cluster-token, --engine, restore flags and the data directories of both; "
+               "if the peer was rebuilt with synod recover, this member must rejoin as a new "
+               "member";
     case HANDSHAKE_WRONG_MEMBER:
         return "rejected by the peer: a different member listens at this address. This is expected "
                "while a new member catches up past the replacement of a peer; if it persists, "
@@ -165,8 +171,8 @@ static void dial_refused(struct peer *peer, const struct handshake *answer)
     const struct world_events *events = peer->real->config.events;
     peer->unproven = answer->kind == HANDSHAKE_UNPROVEN ? peer->unproven + 1 : 0;
     bool usual = peer->unproven > 0 && peer->unproven < DIAL_UNPROVEN_MAX;
-    dial_fail(peer, usual ? NULL : dial_refusal(answer->kind), 0);
     peer->counters.foreign = answer->kind == HANDSHAKE_WRONG_CLUSTER;
+    dial_give_up(peer, usual ? NULL : dial_refusal(answer->kind), 0);
     if (answer->kind == HANDSHAKE_UNKNOWN_MEMBER && dial_is_expected(peer, answer) &&
         !peer->leaving && events->on_unknown != NULL)
         events->on_unknown(events->owner, peer->node);

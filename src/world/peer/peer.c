@@ -210,7 +210,7 @@ void peer_log(const struct peer *peer, enum log_level level, const char *message
     if (reason != NULL)
         log_field_text(&fields, "reason", reason);
     /* Start-up scripts written for etcd wait for this field. */
-    if (reason != NULL && strstr(reason, PEER_OTHER_CLUSTER) != NULL)
+    if (reason != NULL && peer->counters.foreign)
         log_field_text(&fields, "error", "cluster ID mismatch");
     log_write(&peer->real->log, level, "world/link", message, fields.data);
 }

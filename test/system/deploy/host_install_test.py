@@ -67,6 +67,12 @@ while True:
 # Each rename and restart is a step. Sends $SIGNAL to the script after step number $LAST_STEP.
 STEP = '#!/bin/sh\necho >>/run/steps\n[ "$(wc -l </run/steps)" != "${LAST_STEP-}" ] || kill -s "${SIGNAL-KILL}" "$SCRIPT"\n'
 MV = f'#!/bin/sh\n{shutil.which("mv")} "$@" && step\n'
+# A program whose member must not stop, until it has given its answer in JSON. Then the real one returns.
+REFUSES_ONCE = """#!/bin/sh
+[ "$1" = status ] || exec /run/bin/real "$@"
+case $* in *--json*) echo '{answer}' && {mv} /run/bin/real /run/bin/synod ;; *) echo "m1 must not stop" ;; esac
+exit 1
+"""
 BAD = "peer-crl-file: /etc/synod/missing.crl"
 
 
@@ -309,6 +315,11 @@ def unanswered(s: Site) -> None:
     s.description.write_text(description)
     s.synod("init", "prod")
     s.expect("or allow it", m1.install("--may-stop", "yes"), 0, True)
+    for what, answer in ("its kind", '{"text":"any words","kind":"restarting"}'), ("0.7's text", '{"text":"m3 keeps restarting"}'):
+        m1.program.rename(m1.program.with_name("real"))
+        write_program(m1.program, REFUSES_ONCE.format(answer=answer, mv=shutil.which("mv")).encode())
+        s.change_setting()
+        s.expect(f"a restart loop is known by {what}", m1.install(), 0, True, "waiting up to 100 s")
 
 
 def record(s: Site) -> None:

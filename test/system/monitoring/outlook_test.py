@@ -234,6 +234,8 @@ def from_init(run, check):
     three.kill()
     check("the advice fits", "synod apply DIR --ssh" in await_warnings(one, "down")["verdict"]["findings"][0]["advice"])
     check.equal("a needed member must run, and a dead one is silent", (may_stop(one), may_stop(three)), (1, 4))
+    said = subprocess.run([run.binary, "status", "--may-stop", "--json", "--endpoints", one.client_url], capture_output=True, check=False)
+    check("the install script finds the warning's kind", b'"kind":"down"' in said.stdout, said)
     two.kill()
     cluster.wait_until("an outage may be repaired", lambda: may_stop(one) == 0, seconds=60, pause=0.5)
 
@@ -248,9 +250,11 @@ def from_init(run, check):
     check("it is told of a restore", "--ssh --restore FILE" in document(member)["verdict"]["findings"][0]["advice"])
     with grpc.insecure_channel(member.endpoint) as channel:
         state = channel.unary_unary("/synod.Cluster/State")(b"", timeout=20)
-    stamp, _, expiry = state.rpartition(b"0a1b\x38")
+    stamp, _, rest = state.rpartition(b"0a1b\x38")
+    expiry, cause = rest[:-2], rest[-2:]
     expires_s = sum((byte & 127) << 7 * i for i, byte in enumerate(expiry))
     check("State has that advice and the stamp", b"--ssh --restore FILE" in stamp and stamp.endswith(b"\x32\x04"), state)
+    check.equal("and the cause NOT_ASKED", cause, b"\x48\x02")
     check("and the expiry of the leaf, not of its CA", abs(expires_s - time.time() - 100 * 86400) < 3600, expires_s)
 
 

@@ -29,6 +29,7 @@ static struct {
     ROW(INTERRUPTED, "context deadline exceeded"),
     ROW(INTERRUPTED, "outcome unknown"),
     ROW(CORRUPT, "corrupt cluster"),
+    ROW(LEARNER, "not supported for learner"),
     ROW(UNHEALTHY, "unhealthy cluster"),
     ROW(CUSTOM_QUORUMS, "switch to majority quorums"),
     ROW(TOO_MANY_MEMBERS, "maximum number of members"),

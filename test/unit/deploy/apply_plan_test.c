@@ -161,11 +161,27 @@ static void a_former_member_returns_only_if_it_is_empty(void **state)
     assert_string_equal(next(SCOPE_ADD), "+m3");
 }
 
+static void a_host_is_described_by_its_cause(void **state)
+{
+    struct plan_host host = {.state = HOST_AWAITS_BOOTSTRAP,
+                             .detail = "`synod apply`, other settings"};
+    (void)state;
+    assert_string_equal(plan_host_detail(&host), host.detail);
+    host.cause = HOST_CAUSE_NOT_ASKED;
+    assert_string_equal(plan_host_detail(&host), "it is empty, and has heard of no cluster");
+    assert_int_equal(
+        plan_old_cause("no bootstrap is possible, because these members have other settings"),
+        HOST_CAUSE_OTHER_SETTINGS);
+    assert_int_equal(plan_old_cause("this member was removed, and will shut down"),
+                     HOST_CAUSE_OTHER);
+}
+
 static void advice_fits_the_directory(void **state)
 {
     (void)state;
     given("ees", "");
     strcpy(view.hosts[0].detail, "to create a new cluster, run `synod apply DIR --bootstrap`");
+    view.hosts[0].cause = HOST_CAUSE_NOT_ASKED;
     assert_int_equal(cluster(RECORD_NONE, true), PLAN_WAIT);
     assert_null(strstr(why, "synod apply")); /* the Helm chart has no ssh */
     view.directory = "prod";
@@ -216,6 +232,7 @@ int main(void)
         cmocka_unit_test(a_second_cluster_is_refused),
         cmocka_unit_test(the_next_change_is_the_safest),
         cmocka_unit_test(a_former_member_returns_only_if_it_is_empty),
+        cmocka_unit_test(a_host_is_described_by_its_cause),
         cmocka_unit_test(advice_fits_the_directory),
         cmocka_unit_test(a_wait_names_its_member),
         cmocka_unit_test(a_changed_address_is_refused),

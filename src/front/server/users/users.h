@@ -38,8 +38,8 @@ enum refusal access_user(struct call *call, struct bytes name);
 enum refusal access_role(struct call *call, struct bytes role);
 
 #define SETUP_EXPLANATION                                                                          \
-    "until authentication is enabled, this member serves only root, through etcd's gRPC API: run " \
-    "`synod apply`, or see `synod auth --help`"
+    GRPC_IN_SETUP ", this member serves only root, through etcd's gRPC API: run "                  \
+                  "`synod apply`, or see `synod auth --help`"
 
 /* May root use this call during the setup (machine/auth/setup.h)? */
 bool access_serves_setup(const struct call *call);
