@@ -31,9 +31,11 @@ static bool is_lease(struct bytes value)
 
 static bool has_leader_annotation(struct bytes value)
 {
-    /* With its tag and length, which a mention in other text lacks. */
-    return bytes_begin(value, LITERAL(PROTOBUF)) &&
-           end_of(value, LITERAL("\n\x28" LEADER_ANNOTATION "\x12")) > 0;
+    /* With its tag and length, or with unescaped quotes. A mention in other text has neither. */
+    if (bytes_begin(value, LITERAL(PROTOBUF)))
+        return end_of(value, LITERAL("\n\x28" LEADER_ANNOTATION "\x12")) > 0;
+    return bytes_begin(value, LITERAL("{")) &&
+           end_of(value, LITERAL("\"" LEADER_ANNOTATION "\":")) > 0;
 }
 
 const char *undo_election_reason(const struct undo *undo, const struct key_change *change)

@@ -155,8 +155,10 @@ def elections(undo):
     annotation = "control-plane.alpha.kubernetes.io/leader"
     elected = {"/registry/leases/system/scheduler": lease, "/registry/leases/shop/encrypted": "k8s:enc:aescbc:v1:",
                "/kubernetes.io/leases/shop/a": lease, "/registry/configmaps/shop/lock": f"{config_map}\n\x28{annotation}\x12",
-               "/json/leases/shop/a": '{"kind":"Lease","apiVersion":"coordination.k8s.io/v1",'}
+               "/json/leases/shop/a": '{"kind":"Lease","apiVersion":"coordination.k8s.io/v1",',
+               "/json/configmaps/shop/lock": f'{{"kind":"ConfigMap","metadata":{{"annotations":{{"{annotation}":"'}
     plain = {"/registry/configmaps/leases/a": config_map, "/registry/configmaps/shop/manual": f"{config_map} see {annotation}",
+             "/json/configmaps/shop/manual": f'{{"kind":"ConfigMap","data":{{"example":"{{\\"{annotation}\\":',
              "/cars/leases/1": "", "/registry/leases-old": ""}
 
     def won_by(name, keys):
@@ -166,12 +168,13 @@ def elections(undo):
     wanted = won_by("bob", {**elected, **plain, "/registry/leases/shop/new": lease})
     undo.write({**wanted, "/registry/leases/shop/ended": None})
     apply = f"--revision {revision} --delete-new --apply"
-    undo.shell(f"synod undo / {apply}", 0, "4 changed back, 7 skipped", "it is a Kubernetes Lease")
+    undo.shell(f"synod undo / {apply}", 0, "5 changed back, 8 skipped", "it is a Kubernetes Lease")
     for selection in ("/registry/", "/registry/leases", "/registry/ --match '/registry/leases/*'", "'' --all-keys --match '/*'"):
         undo.shell(f"synod undo {selection} {apply}", 0, "skipped")
     wanted.update(won_by("ann", plain))
     undo.holds("no election goes back to its former winner", "/", wanted)
-    for prefix in ("/registry/leases/", "/kubernetes.io/leases/shop/", "/json/leases/shop/a", "/registry/configmaps/shop/lock"):
+    for prefix in ("/registry/leases/", "/kubernetes.io/leases/shop/", "/json/leases/shop/a", "/registry/configmaps/shop/lock",
+                   "/json/configmaps/shop/lock"):
         undo.shell(f"synod undo {prefix} {apply}")
     undo.holds("unless the prefix names it", "/", won_by("ann", {**elected, **plain, "/registry/leases/shop/ended": lease}))
 
