@@ -48,7 +48,7 @@ struct command_type {
     bool returns_operation; /* the client gets the result of `operation`, so its size is checked */
     bool confined;          /* see command_is_confined */
     bool capped;            /* what it adds depends on the state: it is proposed with a `ceiling` */
-    /* True if, in this state, it only releases locks and adds no data, whatever its cost. The
+    /* True if, in this state, it only releases locks and adds little, whatever its cost. The
      * proposer then gets it past a full quota. Applying never depends on this. May be NULL. */
     bool (*only_releases)(const struct machine *machine, const struct command *command);
 };

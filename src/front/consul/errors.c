@@ -29,7 +29,8 @@ static const struct failure stalled = {ERROR_400, "The rest of the request did n
 static const struct failure unread = {GRPC_UNAVAILABLE, "The client did not read its response."};
 static const struct failure no_space = {
     ERROR_500, "The quota or the disk is full. Free some space or raise --quota-backend-bytes, and "
-               "then run `synod alarm disarm`."};
+               "then run `synod alarm disarm`. To release a lock at a full quota, send no value, "
+               "or one that is at most 1 KiB longer than the current one."};
 static const struct failure diverged = {
     GRPC_DATA_LOSS, "This member's data differs from that of the others. Try another member, and "
                     "run `synod status`."};

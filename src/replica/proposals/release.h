@@ -4,7 +4,7 @@
 
 #include "replica/request.h"
 
-/* Is it a release that adds no data to the local state, although it has a cost? */
+/* Is it a release that adds little to the local state, although it has a cost? */
 bool release_is_free(struct replica *r, const struct command *command);
 /* For a request that the alarm has just refused; `encoded` is its command. If that is such a
  * release, this submits it again and returns true. */

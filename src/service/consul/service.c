@@ -7,6 +7,7 @@
 #define SEMAPHORE_FLAGS UINT64_C(0xe0f69a2baa414de0) /* set by Consul's client library */
 #define RECORD_COST 512u /* for the fixed fields, and the rows that refer to a record */
 #define LINK_COST (KEYSPACE_ROW_OVERHEAD + 24u)
+#define RELEASE_GROWTH_MAX 1024u /* bytes that a release may add to its value at a full quota */
 #define ENTRY_COST (KEYSPACE_ROW_OVERHEAD + 56u + LINK_COST) /* its row, and that of its lock */
 
 /* --- Costs ------------------------------------------------------------------------------------ */
@@ -28,8 +29,9 @@ static uint64_t cost_keys(const struct command *command)
     return bytes;
 }
 
-/* An unlock also writes the value, which may take the space of the lock's row. A client leaves a
- * semaphore by writing a shorter list of holders. */
+/* An unlock also writes the value. Its growth is bounded, because a lock is released once, and a
+ * full quota admits no new one. A client leaves a semaphore by writing a shorter list of holders.
+ */
 static bool is_release(const struct machine *machine, const struct consul_op *op)
 {
     struct consul_entry old;
@@ -39,7 +41,7 @@ static bool is_release(const struct machine *machine, const struct consul_op *op
         return false;
     if (op->verb == CONSUL_UNLOCK)
         return keys_held_by(&old, op->session) && old.session.size > 0 &&
-               op->value.size <= old.value.size + LINK_COST;
+               op->value.size <= old.value.size + RELEASE_GROWTH_MAX;
     return op->verb == CONSUL_CAS && old.flags == op->flags && op->value.size < old.value.size;
 }
 

@@ -50,7 +50,7 @@ def consul(check, made):
 
     def unlock(key):
         return {"KV": {"Verb": "unlock", "Key": f"app/{key}", "Session": own, "Value": b64("done")}}
-    for key, value in (("same", "node-1"), ("shorter", "-"), ("longer", "released by node-1"), ("empty", "")):
+    for key, value in (("same", "node-1"), ("shorter", "-"), ("longer", "x" * (6 + 1024)), ("empty", "")):
         answer = http.put(f"kv/app/{key}?release={own}", value).text
         check.equal(f"Consul: a release writes its value: {key}", [answer, *(state(key, member) for member in made.members)],
                     ["true", *[(value, None)] * len(made.members)])
@@ -60,10 +60,11 @@ def consul(check, made):
     check.equal("Consul: a semaphore can be left, but not joined",
                 (http.put(cas, "ann,bob,cy").status, http.put(cas, "bob").text, state("semaphore")), (500, "true", ("bob", None)))
     write = {"KV": {"Verb": "set", "Key": "app/new", "Value": b64("x")}}
-    refused = [http.put(f"kv/app/kept?release={own}", bytes(1000)), http.put(f"kv/app/kept?release={other}", "x"),
+    refused = [http.put(f"kv/app/kept?release={own}", bytes(6 + 1025)), http.put(f"kv/app/kept?release={other}", "x"),
                http.put("txn", json.dumps([unlock("kept"), write])), http.put("kv/app/kept", "x")]
     check.equal("Consul: nothing else passes as a release", ([reply.status for reply in refused], state("kept")),
                 ([500] * 4, ("node-1", own)))
+    check("Consul: the error says how to release", "at most 1 KiB longer" in refused[0].text, refused[0].text)
     check.equal("Consul: destroying a session", (http.put(f"session/destroy/{other}").text, state("destroyed")), ("true", ("node-2", None)))
     cluster.side_by_side([lambda i=i: http.put(f"kv/app/many/{i}?release={own}", "node-1") for i in range(MANY)])
     check.equal("Consul: many releases at once", {state(f"many/{i}") for i in range(MANY)}, {("node-1", None)})
