@@ -2,12 +2,16 @@
 #include "cli/serve/properties.h"
 
 #include "base/unicode.h"
+#include "world/real.h"
 
 #include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define BLANKS " \t\f"
+#define SPACES BLANKS "\r\n"
 
 static struct property *lookup(struct properties *properties, const char *key)
 {
@@ -139,6 +143,22 @@ static char *next_line(char **rest)
     return line;
 }
 
+bool properties_read_file(struct properties *properties, const char *path,
+                          struct bytes *ret_contents)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return false;
+    uint8_t *buffer = mem_alloc(mem_system(), PROPERTIES_FILE_MAX + 1);
+    size_t size = fread(buffer, 1, PROPERTIES_FILE_MAX + 1, file);
+    int error = ferror(file) ? errno : 0;
+    (void)fclose(file);
+    *ret_contents = arena_copy(&properties->arena, bytes_of(buffer, size));
+    mem_free(mem_system(), buffer, PROPERTIES_FILE_MAX + 1);
+    errno = error;
+    return error == 0;
+}
+
 const char *properties_parse(struct properties *properties, struct bytes file)
 {
     if (bom_is_wide(file))
@@ -159,17 +179,55 @@ const char *properties_parse(struct properties *properties, struct bytes file)
     return problem;
 }
 
-void properties_parse_jvm(struct properties *properties, const char *line,
-                          const char *(*key_of)(const char *name))
+/* In an argument file, between quotes. `from` is after the backslash. Returns what follows. */
+static char *take_escape(char *from, char **to)
 {
-    char *rest = arena_string(&properties->arena, bytes_text(line));
-    while (rest != NULL) {
-        char *value = strsep(&rest, " \t\r\n");
-        if (strncmp(value, "-D", 2) != 0)
-            continue;
-        const char *key = key_of(strsep(&value, "=") + 2);
-        if (key != NULL)
-            (void)add(properties,
-                      (struct property){key, value != NULL ? value : "", .from_jvm = true});
+    static const char letters[] = "tnrf";
+    if (strchr("\r\n", *from) != NULL)
+        return from + strspn(from, SPACES);
+    const char *letter = strchr(letters, *from);
+    *(*to)++ = *(letter != NULL ? &"\t\n\r\f"[letter - letters] : from);
+    return from + 1;
+}
+
+char *properties_next_option(char **rest, enum jvm_syntax syntax)
+{
+    bool in_file = syntax == JVM_ARGUMENT_FILE;
+    char *from = *rest + strspn(*rest, SPACES);
+    char *option = from;
+    char *to = from;
+    char quote = '\0';
+    if (*from == '\0')
+        return NULL;
+    while (*from != '\0') {
+        char next = *from++;
+        if (quote == '\0' ? strchr(SPACES, next) != NULL : in_file && strchr("\r\n", next) != NULL)
+            break;
+        if (in_file && quote == '\0' && next == '#') {
+            from += strcspn(from, "\r\n");
+            break;
+        }
+        if (next == quote)
+            quote = '\0';
+        else if (quote == '\0' && syntax != JVM_UNQUOTED && (next == '"' || next == '\''))
+            quote = next;
+        else if (quote != '\0' && in_file && next == '\\')
+            from = take_escape(from, &to);
+        else
+            *to++ = next;
     }
+    *rest = from;
+    *to = '\0';
+    return option;
+}
+
+void properties_add_option(struct properties *properties, char *option,
+                           const char *(*key_of)(const char *name))
+{
+    if (strncmp(option, "-D", 2) != 0)
+        return;
+    char *value = option;
+    const char *key = key_of(strsep(&value, "=") + 2);
+    if (key != NULL)
+        (void)add(properties, (struct property){key, value != NULL ? value : "", .from_jvm = true});
 }

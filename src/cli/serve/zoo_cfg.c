@@ -1,7 +1,7 @@
 /* --zoo-cfg: ZooKeeper's zoo.cfg and myid become flags, unless those are given
  * (doc/compatibility/zookeeper.md). A security setting that Synod cannot follow is an error. A
  * value beyond Synod's limits is clamped, and the log names it and the settings without effect. */
-#include "cli/serve/properties.h"
+#include "cli/serve/jvm_options.h"
 #include "cli/serve/serve.h"
 #include "cli/serve/stand_in.h"
 
@@ -66,20 +66,9 @@ static const char *joined(struct zoo_cfg *z, const char *list, const char *more)
     return made(z, "%s%s%s", list, *list != '\0' && *more != '\0' ? "," : "", more);
 }
 
-/* Reads one byte more than a file may have. False: see errno. */
 static bool read_file(struct zoo_cfg *z, const char *path, struct bytes *ret_contents)
 {
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return false;
-    uint8_t *buffer = mem_alloc(mem_system(), PROPERTIES_FILE_MAX + 1);
-    size_t size = fread(buffer, 1, PROPERTIES_FILE_MAX + 1, file);
-    int error = ferror(file) ? errno : 0;
-    (void)fclose(file);
-    *ret_contents = arena_copy(&z->settings.arena, bytes_of(buffer, size));
-    mem_free(mem_system(), buffer, PROPERTIES_FILE_MAX + 1);
-    errno = error;
-    return error == 0;
+    return properties_read_file(&z->settings, path, ret_contents);
 }
 
 static void read_settings(struct zoo_cfg *z, const char *path)
@@ -90,52 +79,6 @@ static void read_settings(struct zoo_cfg *z, const char *path)
                               : strerror(errno);
     if (problem != NULL)
         fail(z, path, problem);
-}
-
-/* The key in zoo.cfg that a system property stands for, or NULL. */
-static const char *key_of_property(const char *name)
-{
-    /* ZooKeeper reads these from the file only. */
-    static const char *const file_only[] = {"data",
-                                            "clientPort",
-                                            "secureClientPort",
-                                            "tickTime",
-                                            "maxClientCnxns",
-                                            "minSession",
-                                            "maxSession",
-                                            "server.",
-                                            "dynamicConfig",
-                                            "sslQuorum",
-                                            "quorumListen",
-                                            "reconfigEnabled",
-                                            "standalone",
-                                            "metricsProvider.",
-                                            "log.",
-                                            "root.logger",
-                                            "jmx."};
-    if (strncmp(name, "java.security.", 14) == 0 || strcmp(name, "jute.maxbuffer") == 0 ||
-        strcmp(name, "readonlymode.enabled") == 0)
-        return name;
-    if (strncmp(name, "zookeeper.", 10) != 0)
-        return NULL;
-    for (size_t i = 0; i < COUNT_OF(file_only); i++) {
-        if (bytes_begin(bytes_text(name + 10), bytes_text(file_only[i])))
-            return NULL;
-    }
-    return name + 10;
-}
-
-/* The variables of Java, and of ZooKeeper's and Kafka's scripts. A later one wins, as there. */
-static void read_jvm_options(struct zoo_cfg *z)
-{
-    static const char *const variables[] = {"JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "JAVA_OPTS",
-                                            "SERVER_JVMFLAGS",   "JVMFLAGS",         "KAFKA_OPTS",
-                                            "_JAVA_OPTIONS"};
-    for (size_t i = 0; i < COUNT_OF(variables); i++) {
-        const char *line = getenv(variables[i]);
-        if (line != NULL)
-            properties_parse_jvm(&z->settings, line, key_of_property);
-    }
 }
 
 static const char *get(struct zoo_cfg *z, const char *key, const char *otherwise)
@@ -507,6 +450,11 @@ static void refuse_guards(struct zoo_cfg *z)
                 fail(z, name_of(z, at), refused[i][1]);
         }
     }
+    /* To follow it would cut the member off from those that ignore it, as ZooKeeper does. */
+    if (is_on(z, "zookeeper.sslQuorum") && get(z, "sslQuorum", NULL) == NULL)
+        fail(z, "the JVM option -Dzookeeper.sslQuorum",
+             "it encrypts nothing, in ZooKeeper either: set sslQuorum=true in the file on all "
+             "servers, or remove the option");
     const struct property *digest =
         properties_find(&z->settings, "DigestAuthenticationProvider.digestAlg");
     if (digest != NULL && strcasecmp(digest->value, "SHA1") != 0)
@@ -682,7 +630,9 @@ bool serve_zoo_cfg_read(struct serve *s)
     z->error = &s->error;
     z->adjusted = "";
     arena_init(&z->settings.arena, mem_system());
-    read_jvm_options(z);
+    const char *unreadable = jvm_options_read(&z->settings);
+    if (!serve_resource(s, unreadable == NULL))
+        fail(z, unreadable, made(z, "cannot read this file of JVM options: %s", strerror(errno)));
     read_settings(z, options_string(s->options, "zoo-cfg"));
     if (*get(z, "dynamicConfigFile", "") != '\0')
         read_settings(z, get(z, "dynamicConfigFile", ""));

@@ -88,9 +88,21 @@ def unsupported_guards(run, check):
         in_file = Server(run, f"file-{key}", [setting]).refusal()
         as_option = Server(run, f"option-{key}", [], variables={variable: f"-Xmx1g -Dzookeeper.{setting}"}).refusal()
         check(f"{key} stops the start, also in {variable}", key in in_file and f"JVM option -Dzookeeper.{key}" in as_option, as_option)
-    options = "-Dzookeeper.ssl.crl=true -Dzookeeper.ssl.ocsp=true -Dzookeeper.ssl.ocsp=false"
+    crl = "-Dzookeeper.ssl.crl"
+    inner, outer, circle = (Path(run.folder, name) for name in ("inner options", "outer", "circle"))
+    inner.write_text(f"-Xmx1g '{crl}=true'")
+    outer.write_text(f"# it's a comment\n'-XX:VMOptionsFile={inner}'\n")
+    circle.write_text(f"@{circle}")
+    for number, (variable, text, wanted) in enumerate((
+            ("JAVA_TOOL_OPTIONS", f'"{crl}=true"', crl), ("_JAVA_OPTIONS", f"'{crl}=true'", crl), ("JDK_JAVA_OPTIONS", f"'@{inner}'", crl),
+            ("JVMFLAGS", f"@{outer}", crl), ("JVMFLAGS", f"@{outer}-missing", "No such file"), ("JVMFLAGS", f"@{circle}", "cannot read"),
+            ("SERVER_JVMFLAGS", "-Dzookeeper.sslQuorum=true", "set sslQuorum=true in the file"))):
+        said = Server(run, f"spelling-{number}", [], variables={variable: text}).refusal()
+        check(f"so does {variable}={text}", wanted in said, said)
+    options = "-Dzookeeper.ssl.crl=true -Dzookeeper.ssl.ocsp=true -Dzookeeper.ssl.ocsp=false -Dzookeeper.secureClientPort=1"
     server = Server(run, "guards-off", ["ssl.crl=false"], variables={"SERVER_JVMFLAGS": options}).start().wait()
     check.equal("unless a later option or the file turns it off", word(server.port, "ruok"), "imok")
+    check("an option that ZooKeeper reads only from the file is logged", "zookeeper.secureClientPort" in server.log(), server.log())
     server.kill()
 
 

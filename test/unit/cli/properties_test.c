@@ -62,15 +62,44 @@ static const char *same_key(const char *name)
     return strcmp(name, "skipped") != 0 ? name : NULL;
 }
 
+static void add_options(const char *text, enum jvm_syntax syntax)
+{
+    char *rest = arena_string(&properties.arena, bytes_text(text));
+    for (char *option; (option = properties_next_option(&rest, syntax)) != NULL;)
+        properties_add_option(&properties, option, same_key);
+}
+
 static void jvm_options(void **state)
 {
     (void)state;
     assert_null(parse(""));
-    properties_parse_jvm(&properties, " -Xmx1g  -Da=1=2\n-Db -Dskipped=1 -Dc=1 -Dc=2", same_key);
+    add_options(" -Xmx1g  -Da=1=2\n-Db -Dskipped=1 -Dc=1 -Dc=2", JVM_UNQUOTED);
     assert_int_equal(properties.count, 3);
     assert_string_equal(properties_find(&properties, "a")->value, "1=2");
     assert_string_equal(properties_find(&properties, "b")->value, "");
     assert_string_equal(properties_find(&properties, "c")->value, "2");
+}
+
+static void jvm_quotes(void **state)
+{
+    static const struct {
+        enum jvm_syntax syntax;
+        const char *text;
+        const char *value;
+    } cases[] = {
+        {JVM_UNQUOTED, "-Da=it's -Db='", "it's"},
+        {JVM_QUOTED, "'' \"-Da=it's #\\\" -Db", "it's #\\"},
+        {JVM_QUOTED, "-D'a'=x' 'y", "x y"},
+        {JVM_ARGUMENT_FILE, "# it's\n-Da=1 # -Da=2\r\n", "1"},
+        {JVM_ARGUMENT_FILE, "\"-Da=#\\\\\\t\\\"x\\\n  y\"", "#\\\t\"xy"},
+        {JVM_ARGUMENT_FILE, "-Db='open\n-Da='end\\", "end"},
+    };
+    (void)state;
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        assert_null(parse(""));
+        add_options(cases[i].text, cases[i].syntax);
+        assert_string_equal(properties_find(&properties, "a")->value, cases[i].value);
+    }
 }
 
 int main(void)
@@ -78,6 +107,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_spelling_gives_the_same_setting),
         cmocka_unit_test(escapes_and_separators),
+        cmocka_unit_test(jvm_quotes),
         cmocka_unit_test(bad_files_are_refused),
         cmocka_unit_test(jvm_options),
     };
