@@ -96,6 +96,8 @@ struct archive_history {
     /* The last object before its end that archive_load has found missing; empty: none. */
     char hole[80];
     uint64_t missing; /* chunks and bases, if there is a hole */
+    /* An object that archive_apply_notes has found still damaged; empty: none. */
+    char unreadable[80];
 
     /* Private. */
     uint8_t id[ARCHIVE_ID_SIZE];
@@ -205,8 +207,9 @@ struct archive_pass {
     uint64_t last_chunk;
 };
 
-/* The history must have a base. */
-struct archive_pass archive_pass_begin(const struct archive_history *history);
+/* The pass reads what a replay from this base needs. */
+struct archive_pass archive_pass_begin(const struct archive_history *history,
+                                       const struct archive_base *base);
 /* Reads the next object, and gives its stored size. After a failure the pass stays at that object.
  */
 bool archive_pass_step(struct archive *archive, const struct archive_history *history,
@@ -215,6 +218,15 @@ bool archive_pass_step(struct archive *archive, const struct archive_history *hi
  * has failed. Accepts a zeroed pass. */
 void archive_note_damage(struct archive *archive, struct archive_history *history,
                          const struct archive_pass *failed);
+
+/* --- Notes of damage (notes.c) ---------------------------------------------------------------- */
+
+/* Stores a note that names the piece or chunk at which the pass has failed. It may be repeated. */
+bool archive_write_note(struct archive *archive, const struct archive_history *history,
+                        const struct archive_pass *failed, struct text *error);
+/* Reads the objects that notes name, and calls archive_note_damage for those that are still
+ * unreadable. It fails only if the bucket cannot be listed. */
+bool archive_apply_notes(struct archive *archive, struct text *error);
 
 /* --- Writing ---------------------------------------------------------------------------------- */
 

@@ -341,9 +341,9 @@ bool history_is_in_place(struct archive *archive, const struct archive_history *
 
 /* The first check keeps the object out of a wrong place, and the second shows that it is read back
  * from the right one. */
-static enum archive_result write_confirmed(struct archive *archive,
-                                           const struct archive_history *history, const char *name,
-                                           struct bytes content, struct text *error)
+enum archive_result history_write_confirmed(struct archive *archive,
+                                            const struct archive_history *history, const char *name,
+                                            struct bytes content, struct text *error)
 {
     uint8_t hash[ARCHIVE_HASH_SIZE];
     if (!history_is_in_place(archive, history, error))
@@ -380,8 +380,8 @@ static enum archive_result write_chunk(struct archive *archive,
     code_chunk(&(struct codec){.out = &archive->content}, stored);
     ensure(!archive->content.failed);
     size_t said = error->size;
-    enum archive_result result =
-        write_confirmed(archive, history, name.text, buffer_bytes(&archive->content), error);
+    enum archive_result result = history_write_confirmed(archive, history, name.text,
+                                                         buffer_bytes(&archive->content), error);
     if (result != ARCHIVE_FAILED || archive->may_retry || !has_later_chunks(archive, history))
         return result;
     text_cut(error, said);
@@ -430,7 +430,7 @@ bool archive_write_piece(struct archive *archive, const struct archive_history *
     ensure(base->chunk > 0 && piece.size <= ARCHIVE_PIECE_SIZE);
     struct object_name name =
         object_name(PIECE_NAME, history->number, base->chunk, base->id, index);
-    enum archive_result result = write_confirmed(archive, history, name.text, piece, error);
+    enum archive_result result = history_write_confirmed(archive, history, name.text, piece, error);
     if (result != ARCHIVE_LOST)
         return result == ARCHIVE_OK;
     /* Only an earlier attempt can have written this name. */

@@ -79,6 +79,10 @@ void histories_release(struct archive *archive);
  * reverted, and retention may have freed the numbers of a writer that has paused. */
 bool history_is_in_place(struct archive *archive, const struct archive_history *history,
                          struct text *error);
+/* Writes an object of the history, and reads it back from where the history is. */
+enum archive_result history_write_confirmed(struct archive *archive,
+                                            const struct archive_history *history, const char *name,
+                                            struct bytes content, struct text *error);
 /* The number of the history's newest chunk in the bucket, and at least history->chunks. */
 bool history_find_newest(struct archive *archive, const struct archive_history *history,
                          uint64_t *ret_number, struct text *error);

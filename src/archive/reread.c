@@ -2,9 +2,9 @@
  * the pieces of the newest base, and the chunks from there on. */
 #include "archive/internal.h"
 
-struct archive_pass archive_pass_begin(const struct archive_history *history)
+struct archive_pass archive_pass_begin(const struct archive_history *history,
+                                       const struct archive_base *base)
 {
-    const struct archive_base *base = &history->catalog.bases[history->catalog.bases_count - 1];
     return (struct archive_pass){.stage = PASS_MARKER,
                                  .base = *base,
                                  .reader = {.next = base->chunk, .paced = true},

@@ -127,6 +127,9 @@ struct rereader {
     uint64_t read_ms;           /* when the next object may be read */
     uint32_t failures;          /* in a row, to read the next object */
     uint64_t failed_chunks;     /* the history's length at the last of them */
+    bool searches;              /* the pass looks for the damage that a verification has met */
+    bool note_due;              /* `damage` has no note in the archive yet */
+    uint64_t note_ms;           /* when that note may be tried again */
     bool unopenable;            /* the marker or the history's header is unreadable */
 };
 
@@ -318,6 +321,8 @@ bool verifier_wants_base(const struct archiver *a);
 /* --- rereader.c ------------------------------------------------------------------------------- */
 
 /* Reads at most one object. */
+/* A verification from this base has met damage, so the next pass looks for it. */
+void rereader_search(struct archiver *a, uint64_t base_id);
 void rereader_step(struct archiver *a);
 /* For another history. */
 void rereader_reset(struct archiver *a);

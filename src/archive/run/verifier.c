@@ -52,6 +52,8 @@ static void finish(struct archiver *a)
         verifier->failed = true;
         if (outcome->kind == OUTCOME_DAMAGED && verifier->from_id == verifier->newest_id)
             verifier->useless_id = verifier->from_id;
+        if (outcome->kind == OUTCOME_DAMAGED)
+            rereader_search(a, verifier->from_id);
         (void)archiver_failed(a, ACTIVITY_VERIFY, outcome->why);
         archiver_show(a);
     }

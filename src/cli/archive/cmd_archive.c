@@ -50,7 +50,8 @@ static const struct options_spec list_spec = {
         "Every time from FROM to TO can be restored. VERIFIED is the newest time up to which the\n"
         "archiver has replayed the history. A restored or wiped cluster begins a new history.\n"
         "REVISION is archived, and includes every write that was acknowledged by TO.\n"
-        "A history with missing objects can have several rows. Only `verify` finds damaged ones.\n"
+        "Times that need a missing object, or one that the archiver has found damaged, are left\n"
+        "out, so a history can have several rows. `verify` finds all damaged objects.\n"
         "Exit codes: 0 success, 1 the archive cannot be read or a history is damaged, 2 usage "
         "error.\n",
     .examples = "  synod archive list s3://bucket/prod --key-file backup.key\n",
@@ -74,6 +75,8 @@ static void history_json(struct json *json, const struct archive_history *histor
     }
     if (history->hole[0] != '\0')
         json_text(json, "missing", history->hole);
+    if (history->unreadable[0] != '\0')
+        json_text(json, "unreadable", history->unreadable);
     json_array_begin(json, "spans");
     for (struct archive_span span = {0}; archive_next_span(history, &span);) {
         json_object_begin(json, NULL);
@@ -164,20 +167,26 @@ static void print_table(struct archive *archive)
 static enum exit_code list(struct options *options)
 {
     struct opened_archive opened;
+    char problem[ARCHIVE_ERROR_SIZE];
+    struct text error = text_of(problem, sizeof problem);
     enum exit_code code = opened_archive_open(options, options->arguments[0], &opened);
+    if (code == EXIT_CODE_OK && !archive_apply_notes(opened.archive, &error))
+        code = opened_archive_fail(&opened, problem);
     if (code == EXIT_CODE_OK) {
         (options_bool(options, "json") ? print_json : print_table)(opened.archive);
         fflush(stdout);
         for (uint32_t i = 0; i < archive_histories_count(opened.archive); i++) {
             const struct archive_history *history = archive_history(opened.archive, i);
+            bool has_hole = history->hole[0] != '\0';
             char why[256];
             snprintf(why, sizeof why,
-                     "the object %s is missing, so only the listed times can be restored; restore "
+                     "the object %s is %s, so only the listed times can be restored; restore "
                      "it from a copy of the archive",
-                     history->hole);
+                     has_hole ? history->hole : history->unreadable,
+                     has_hole ? "missing" : "damaged");
             if (history->damage[0] != '\0')
                 code = opened_archive_fail(&opened, history->damage);
-            else if (history->hole[0] != '\0')
+            else if (has_hole || history->unreadable[0] != '\0')
                 code = opened_archive_fail(&opened, why);
         }
     }

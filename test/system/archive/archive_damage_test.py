@@ -138,6 +138,34 @@ def repairs(scene):
     scene.recovers(scene.flip, scene.header())
 
 
+def lists_what_is_left(scene):
+    def listed(time_ms):
+        return any(span["from_ms"] <= time_ms <= span["to_ms"] for span in scene.archive.newest()["spans"])
+
+    def exported(time_ms):
+        return scene.archive.command("export", "--force", f"--as-of=@{time_ms / 1000:.3f}", f"at-{archives.now_ms()}.db").returncode == 0
+
+    def while_stopped(name):
+        scene.archiver.stop()
+        scene.flip(name)
+        scene.archiver = scene.archive.follow([scene.member.endpoint], FLUSH)
+
+    for damage, choose in (scene.flip, scene.piece), (scene.flip, scene.chunk), (while_stopped, scene.chunk):
+        scene.chunk()
+        name, what = choose(), f"{damage.__name__} {choose.__name__}"
+        intact, lost_ms, bases = scene.objects[name], scene.archive.newest()["to_ms"], len(scene.archive.newest()["bases"])
+        damage(name)
+        cluster.wait_until("a new base is stored", lambda bases=bases: len(scene.archive.newest()["bases"]) > bases, pause=0.1)
+        scene.await_verified()
+        cluster.wait_until("list names the object", lambda name=name: name in scene.archive.command("list").stderr, 60, 0.1)
+        now_ms = scene.archive.newest()["to_ms"]
+        scene.check.equal(f"{what}: list and export agree on a lost time and on a new one",
+                          [listed(lost_ms), exported(lost_ms), listed(now_ms), exported(now_ms)], [False, False, True, True])
+        scene.objects[name] = intact
+        scene.check.equal(f"{what}: the object from a copy brings that time back",
+                          [listed(lost_ms), exported(lost_ms), scene.archive.command("list").returncode], [True, True, 0])
+
+
 def unreadable_files(scene):
     """A folder in an object's place stands for a bad sector."""
     def obstruct(name):
@@ -190,7 +218,7 @@ def rate(scene):
 def test(run):
     check = cluster.Checks()
     for name, story, *flags in (("directory", repairs), ("s3", repairs), ("unreadable", unreadable_files), ("s3-full", no_new_base),
-                                ("s3-slow", rate, "--reread-rate=50KB")):
+                                ("listed", lists_what_is_left), ("s3-slow", rate, "--reread-rate=50KB")):
         made = run.cluster(size=1, name=f"{name}-cluster").start()
         scene = Scene(run, check, made.members[0], name, *flags)
         story(scene)
