@@ -14,16 +14,16 @@ const char *limits_error(const struct roster_member *member)
 static enum exit_code explain_rejection(const struct grpc_status *status)
 {
     static const char own[] = "synod: ";
-    if (grpc_status_needs_login(status) || status->code == GRPC_PERMISSION_DENIED) {
+    if (grpc_status_needs_login(status) || status->error == ERROR_DENIED) {
         print_safely(stderr, "synod limit: %s; log in with --user root:PASSWORD\n",
                      status->message);
         return EXIT_CODE_FAILED;
     }
-    if (status->code != GRPC_INVALID_ARGUMENT)
+    if (status->code != GRPC_INVALID_ARGUMENT && status->code != GRPC_PERMISSION_DENIED)
         return EXIT_CODE_OK;
     bool prefixed = bytes_begin(bytes_text(status->message), bytes_text(own));
     print_safely(stderr, "synod limit: %s\n", status->message + (prefixed ? strlen(own) : 0));
-    return EXIT_CODE_USAGE;
+    return status->code == GRPC_INVALID_ARGUMENT ? EXIT_CODE_USAGE : EXIT_CODE_FAILED;
 }
 
 enum exit_code limits_open(struct limits *limits, const struct rpc_method *method,

@@ -54,7 +54,7 @@ static const struct options_spec spec = {
 
 static enum exit_code explain(const struct session *session, const struct grpc_status *status)
 {
-    if (top_is_refusal(status))
+    if (grpc_status_needs_login(status) || status->error == ERROR_DENIED)
         fprintf(stderr, "synod top: authentication is enabled, and only a user with the root role "
                         "may see clients and keys; add --user root\n");
     else if (status->code == GRPC_UNIMPLEMENTED)

@@ -15,7 +15,7 @@ struct top_source {
     struct grpc_status status;
 };
 
-bool top_is_refusal(const struct grpc_status *status)
+static bool is_refusal(const struct grpc_status *status)
 {
     return status->code == GRPC_PERMISSION_DENIED || grpc_status_needs_login(status);
 }
@@ -74,7 +74,7 @@ static void add_member(struct top_poll *poll, const char *name, const ProtobufCM
                             : silent                           ? "it does not answer"
                                                                : status->message};
     poll->answers += load != NULL;
-    poll->refusal = top_is_refusal(status) ? status : poll->refusal;
+    poll->refusal = is_refusal(status) ? status : poll->refusal;
 }
 
 bool top_poll_collect(struct top_poll *poll)

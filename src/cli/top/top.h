@@ -36,8 +36,6 @@ void top_poll_close(struct top_poll *poll);
 void top_poll_ask(struct top_poll *poll);
 /* Updates the result, and asks the members that were just discovered. True: no call is open. */
 bool top_poll_collect(struct top_poll *poll);
-/* Is it the answer to a user who is not root, or to a missing or expired login? */
-bool top_is_refusal(const struct grpc_status *status);
 
 /* --- load.c: the sums --------------------------------------------------------------------------*/
 

@@ -86,6 +86,10 @@ def only_status(run, check, endpoint):
     for command in "status", "member list", "status --user=nobody:nothing":
         done = synod(run, *command.split(), "--endpoints", endpoint)
         check(f"and `synod {command}`", done.returncode == 0, done)
+    for command in "top --once", "top --space", "limit list":
+        done = synod(run, *command.split(), "--endpoints", endpoint)
+        check(f"`synod {command}` gives the member's remedy",
+              done.returncode == 1 and REFUSAL in done.stderr and "--user" not in done.stderr, done)
 
 
 def saves(run, endpoint, *flags, cwd=None):
