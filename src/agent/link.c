@@ -393,7 +393,6 @@ struct bytes url_with(struct arena *arena, const char *prefix, struct bytes text
     size_t capacity = strlen(prefix) + 3 * text.size + 1;
     struct text url = text_of(arena_alloc(arena, capacity), capacity);
     text_add(&url, prefix);
-    for (size_t i = 0; i < text.size; i++)
-        text_print(&url, isalnum(text.data[i]) ? "%c" : "%%%02X", text.data[i]);
+    text_percent_encode(&url, text, "");
     return bytes_text(url.data);
 }

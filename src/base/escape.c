@@ -67,20 +67,23 @@ void buffer_percent_encode(struct buffer *buffer, struct bytes bytes, const char
 bool buffer_percent_decode(struct buffer *buffer, struct bytes text, bool query)
 {
     bool valid = true;
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t c = text.data[i];
-        if (c == '%') {
-            struct reader digits = reader_of(bytes_from(text, i + 1));
+    for (;;) {
+        size_t size = 0;
+        while (size < text.size && text.data[size] != '%' && !(query && text.data[size] == '+'))
+            size++;
+        buffer_append(buffer, bytes_take(&text, size));
+        if (text.size == 0)
+            return valid;
+        uint8_t c = ' ';
+        if (bytes_take(&text, 1).data[0] == '%') {
+            struct reader digits = reader_of(text);
             read_hex(&digits, &c, 1);
             valid &= !digits.failed;
             if (digits.failed)
                 c = '%';
             else
-                i += 2;
-        } else if (query && c == '+') {
-            c = ' ';
+                text = read_rest(&digits);
         }
         buffer_u8(buffer, c);
     }
-    return valid;
 }

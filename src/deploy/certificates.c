@@ -250,7 +250,7 @@ const char *ca_fingerprint(struct init *init, const struct ca *ca)
     unsigned size;
     int made = X509_digest(ca->certificate, EVP_sha256(), digest, &size);
     ensure(made == 1);
-    return init_hex(init, digest, size);
+    return arena_hex(&init->arena, bytes_of(digest, size));
 }
 
 bool ca_expires_soon(const struct ca *ca)

@@ -96,7 +96,6 @@ bool certificate_for_user(struct init *init, const char *stem, const char *user)
 /* Loads or creates the CAs, the archive key and all passwords, and sets `facts`. */
 bool secrets_open(struct init *init);
 bool secrets_password(struct init *init, const char *user, const char **ret_password);
-const char *init_hex(struct init *init, const uint8_t *data, size_t size);
 
 /* like.c: the steps of --like, in their order. */
 /* Requires that the directory is new, and reads the other one's description. */

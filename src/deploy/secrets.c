@@ -16,20 +16,12 @@
 #define ARCHIVE_KEY SECRETS "/archive.key"
 #define ROOT_HASH SECRETS "/root.hash"
 
-const char *init_hex(struct init *init, const uint8_t *data, size_t size)
-{
-    struct text text = text_of(arena_alloc(&init->arena, 2 * size + 1), 2 * size + 1);
-    for (size_t i = 0; i < size; i++)
-        text_print(&text, "%02x", data[i]);
-    return text.data;
-}
-
 static const char *random_hex(struct init *init)
 {
     uint8_t data[RANDOM_SIZE];
     bool random = RAND_priv_bytes(data, sizeof data) == 1;
     ensure(random);
-    return init_hex(init, data, sizeof data);
+    return arena_hex(&init->arena, bytes_of(data, sizeof data));
 }
 
 /* Without a byte order mark and final line ends, which an editor may have changed. */
@@ -114,7 +106,7 @@ static bool open_archive_key(struct init *init)
     init->archive_key = init_format(init, "%s\n", line_of(init, text));
     SHA256((const uint8_t *)init->archive_key, strlen(init->archive_key), digest);
     return check_fact(init, RECORDED_ARCHIVE_KEY, ARCHIVE_KEY,
-                      init_hex(init, digest, sizeof digest));
+                      arena_hex(&init->arena, bytes_of(digest, sizeof digest)));
 }
 
 static const char *password_file(struct init *init, const char *user)

@@ -326,10 +326,7 @@ const char *description_stamp(const struct description *d, struct arena *arena)
         for (size_t k = 0; k < sizeof sum; k++)
             sum[k] ^= digest[k];
     }
-    struct text stamp = text_of(arena_alloc(arena, 2 * STAMP_SIZE + 1), 2 * STAMP_SIZE + 1);
-    for (size_t i = 0; i < STAMP_SIZE; i++)
-        text_print(&stamp, "%02x", sum[i]);
-    return stamp.data;
+    return arena_hex(arena, bytes_of(sum, STAMP_SIZE));
 }
 
 const char *settings_of_member(struct init *init, const struct described_member *member)

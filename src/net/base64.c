@@ -31,20 +31,21 @@ bool base64_decode(struct bytes text, enum base64_form form, struct buffer *byte
         return false;
     bytes->size = begin;
     size_t size = 0;
-    size_t given = 0; /* the padding in the text */
+    size_t given = 0;      /* the padding in the text */
+    size_t end = SIZE_MAX; /* where it begins */
     for (size_t i = 0; i < text.size; i++) {
         uint8_t c = text.data[i];
-        if (given == 0 && (isalnum(c) || (form != BASE64_URL && (c == '+' || c == '/'))))
+        if (isalnum(c) || (form != BASE64_URL && (c == '+' || c == '/')))
             at[size++] = c;
-        else if (given == 0 && form != BASE64_STANDARD && (c == '-' || c == '_'))
+        else if (form != BASE64_STANDARD && (c == '-' || c == '_'))
             at[size++] = c == '-' ? '+' : '/';
         else if (form == BASE64_URL || (c != '=' && c != '\r' && c != '\n'))
             return false;
-        else
-            given += c == '=';
+        else if (c == '=' && given++ == 0)
+            end = size;
     }
     size_t padding = (4 - size % 4) % 4;
-    if (padding == 3 || (form == BASE64_STANDARD && given != padding))
+    if (size > end || padding == 3 || (form == BASE64_STANDARD && given != padding))
         return false;
     memset(at + size, '=', padding);
     if (size > 0 && EVP_DecodeBlock(at, at, (int)(size + padding)) < 0)

@@ -87,8 +87,7 @@ static bool add_der(struct text *text, const ASN1_STRING *value)
     unsigned char *der = NULL;
     int size = i2d_ASN1_PRINTABLE(value, &der);
     text_add(text, "#");
-    for (int i = 0; i < size && !text->truncated; i++)
-        text_print(text, "%02x", der[i]);
+    text_hex_bytes(text, bytes_of(der, size > 0 ? (size_t)size : 0));
     OPENSSL_free(der);
     return size > 0;
 }

@@ -240,8 +240,8 @@ enum status proxy_open(const struct proxy_config *config, struct text *error,
         status = open_front(proxy, error);
     if (status != STATUS_OK)
         return status;
-    for (size_t i = 0; i < config->prefix.size; i++)
-        (void)snprintf(proxy->scope + 2 * i, 3, "%02x", config->prefix.data[i]);
+    struct text scope = text_of(proxy->scope, sizeof proxy->scope);
+    text_hex_bytes(&scope, config->prefix);
     route_open(&proxy->route, proxy);
     proxy->routing = true;
     (void)uv_poll_start(&proxy->poll, UV_READABLE, on_readable);

@@ -92,21 +92,6 @@ static bool request_page(struct s3_connection *connection, const struct bucket_l
     return s3_send(connection, &request, error) == BUCKET_OK;
 }
 
-static void decode_key(struct bytes key, bool encoded, struct buffer *into)
-{
-    for (size_t i = 0; i < key.size; i++) {
-        uint8_t c = key.data[i];
-        if (encoded && c == '%' && i + 2 < key.size && hex_value(key.data[i + 1]) >= 0 &&
-            hex_value(key.data[i + 2]) >= 0) {
-            c = (uint8_t)(hex_value(key.data[i + 1]) * 16 + hex_value(key.data[i + 2]));
-            i += 2;
-        } else if (encoded && c == '+') {
-            c = ' ';
-        }
-        buffer_u8(into, c);
-    }
-}
-
 static bool bad_list(const struct s3_connection *connection, const char *problem,
                      struct text *error)
 {
@@ -130,7 +115,10 @@ static bool list(struct bucket *bucket, const struct bucket_listing *listing, st
         for (struct reader in = reader_of(buffer_bytes(&page->keys)); reader_left(&in) > 0;) {
             char storage[S3_KEY_MAX], name[sizeof last];
             struct buffer key = buffer_over(storage, sizeof storage);
-            decode_key(read_sized(&in), strcmp(page->encoding, "url") == 0, &key);
+            if (strcmp(page->encoding, "url") == 0)
+                (void)buffer_percent_decode(&key, read_sized(&in), true);
+            else
+                buffer_append(&key, read_sized(&in));
             struct bytes rest = bytes_from(buffer_bytes(&key), prefix.size);
             if (!bytes_begin(buffer_bytes(&key), prefix) ||
                 !bytes_begin(rest, bytes_text(listing->folder)))

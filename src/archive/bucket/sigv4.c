@@ -8,8 +8,8 @@
 
 static void to_hex(const uint8_t digest[static DIGEST_SIZE], char hex[static SIGV4_HASH_SIZE])
 {
-    for (size_t i = 0; i < DIGEST_SIZE; i++)
-        snprintf(hex + 2 * i, 3, "%02x", digest[i]);
+    struct text text = text_of(hex, SIGV4_HASH_SIZE);
+    text_hex_bytes(&text, bytes_of(digest, DIGEST_SIZE));
 }
 
 void sigv4_hash(struct bytes bytes, char ret_hash[static SIGV4_HASH_SIZE])
@@ -22,11 +22,7 @@ void sigv4_hash(struct bytes bytes, char ret_hash[static SIGV4_HASH_SIZE])
 
 void sigv4_escape(struct text *out, const char *text, bool path)
 {
-    for (const uint8_t *at = (const uint8_t *)text; *at != 0; at++) {
-        bool plain = (*at >= 'a' && *at <= 'z') || (*at >= 'A' && *at <= 'Z') ||
-                     (*at >= '0' && *at <= '9') || strchr(path ? "-._~/" : "-._~", *at) != NULL;
-        text_print(out, plain ? "%c" : "%%%02X", *at);
-    }
+    text_percent_encode(out, bytes_text(text), path ? "-._~/" : "-._~");
 }
 
 /* Replaces the key by the HMAC of the message. */

@@ -51,12 +51,8 @@ static bool key_parse(struct bytes text, uint8_t ret_key[ARCHIVE_KEY_SIZE])
     while (reader_left(&in) > 0 && isspace(*in.at))
         in.at++;
     bool good = read_if(&in, KEY_MAGIC);
-    for (size_t i = 0; good && i < ARCHIVE_KEY_SIZE; i++) {
-        int high = hex_value(read_u8(&in));
-        int low = hex_value(read_u8(&in));
-        good = high >= 0 && low >= 0;
-        ret_key[i] = (uint8_t)(high * 16 + low);
-    }
+    read_hex(&in, ret_key, ARCHIVE_KEY_SIZE);
+    good &= !in.failed;
     while (good && reader_left(&in) > 0)
         good = isspace(read_u8(&in));
     return good;
@@ -94,8 +90,7 @@ int archive_key_file_write(const char *path)
     bool random = RAND_priv_bytes(key, sizeof key) == 1;
     ensure(random);
     text_add(&text, KEY_MAGIC);
-    for (size_t i = 0; i < sizeof key; i++)
-        text_print(&text, "%02x", key[i]);
+    text_hex_bytes(&text, bytes_of(key, sizeof key));
     text_add(&text, "\n");
     int file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (file < 0)

@@ -253,18 +253,9 @@ void call_end_with(struct grpc_call *call, int code, const char *message)
 /* grpc-message is percent-encoded; what is not well encoded stays as it is. */
 static void decode_message(struct grpc_status *status, const uint8_t *value, size_t size)
 {
-    size_t out = 0;
-    for (size_t i = 0; i < size && out + 1 < sizeof status->message; i++) {
-        int high = value[i] == '%' && i + 2 < size ? hex_value(value[i + 1]) : -1;
-        int low = high >= 0 ? hex_value(value[i + 2]) : -1;
-        if (low >= 0) {
-            status->message[out++] = (char)(high * 16 + low);
-            i += 2;
-        } else {
-            status->message[out++] = (char)value[i];
-        }
-    }
-    status->message[out] = '\0';
+    struct buffer message = buffer_over(status->message, sizeof status->message - 1);
+    (void)buffer_percent_decode(&message, bytes_of(value, size), false);
+    status->message[message.size] = '\0';
     status->error = error_from_text(status->message);
 }
 

@@ -13,18 +13,11 @@
 #define FINGERPRINT_SIZE 8
 #define PASSWORD_ROUNDS 4096
 
-static const char *hex_of(struct arena *arena, const uint8_t *data, size_t size)
-{
-    struct text text = text_of(arena_alloc(arena, 2 * size + 1), 2 * size + 1);
-    for (size_t i = 0; i < size; i++)
-        text_print(&text, "%02x", data[i]);
-    return text.data;
-}
-
 const char *short_hash(struct arena *arena, const char *text)
 {
     uint8_t digest[SHA256_DIGEST_LENGTH];
-    return hex_of(arena, SHA256((const uint8_t *)text, strlen(text), digest), FINGERPRINT_SIZE);
+    return arena_hex(
+        arena, bytes_of(SHA256((const uint8_t *)text, strlen(text), digest), FINGERPRINT_SIZE));
 }
 
 const char *facts_hash(const struct facts *facts, enum fact_kind first, struct arena *arena)
@@ -39,7 +32,7 @@ const char *facts_hash(const struct facts *facts, enum fact_kind first, struct a
     good &= EVP_DigestFinal(sum, digest, NULL) == 1;
     ensure(good);
     EVP_MD_CTX_free(sum);
-    return hex_of(arena, digest, sizeof digest / 2);
+    return arena_hex(arena, bytes_of(digest, sizeof digest / 2));
 }
 
 /* --- The text --------------------------------------------------------------------------------- */
@@ -132,8 +125,9 @@ static const char *fingerprint_of(const char *path, struct arena *arena)
     for (X509 *one; file != NULL && (one = PEM_read_bio_X509(file, NULL, NULL, (char[]){""}));) {
         uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
         (void)X509_digest(one, EVP_sha256(), digest, NULL);
-        facts_add(&each, arena,
-                  (struct fact){FACT_CAS, .text = hex_of(arena, digest, sizeof digest)});
+        facts_add(
+            &each, arena,
+            (struct fact){FACT_CAS, .text = arena_hex(arena, bytes_of(digest, sizeof digest))});
         X509_free(one);
     }
     BIO_free(file);
@@ -159,5 +153,6 @@ void facts_add_password(struct facts *facts, const struct description *d, const 
     bool known = password != NULL &&
                  PKCS5_PBKDF2_HMAC(password, -1, (const uint8_t *)salt, (int)strlen(salt),
                                    PASSWORD_ROUNDS, EVP_sha256(), sizeof key, key) == 1;
-    ADD(FACT_PASSWORD, PASSWORD_FACT "%s (%s)", user, known ? hex_of(arena, key, sizeof key) : "");
+    ADD(FACT_PASSWORD, PASSWORD_FACT "%s (%s)", user,
+        known ? arena_hex(arena, bytes_of(key, sizeof key)) : "");
 }

@@ -98,12 +98,12 @@ static struct bytes pack_byte_arrays(struct arena *arena, struct bytes body)
 /* The UTF-16 code unit of the escape that begins the text, or 0 if there is no such escape. */
 static uint64_t escaped_unit(struct bytes text)
 {
-    char digits[5];
-    if (text.size < ESCAPE_SIZE || !bytes_begin(text, bytes_text("\\u")) ||
-        !bytes_to_string(bytes_of(text.data + 2, 4), digits, sizeof digits) ||
-        strspn(digits, "0123456789abcdefABCDEF") != 4)
+    uint8_t unit[2];
+    struct reader r = reader_of(text);
+    if (!read_if(&r, "\\u"))
         return 0;
-    return strtoul(digits, NULL, 16);
+    read_hex(&r, unit, sizeof unit);
+    return r.failed ? 0 : (uint64_t)unit[0] << 8 | unit[1];
 }
 
 /* Like Go's decoder, replaces each invalid byte and each unpaired surrogate with U+FFFD. */

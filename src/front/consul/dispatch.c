@@ -91,11 +91,7 @@ static void redirect(struct call *call, struct bytes path, const char *suffix, s
     }
     size_t capacity = 3 * path.size + query.size + 4;
     struct text location = text_of(arena_alloc(&call->front->arena, capacity), capacity);
-    for (size_t i = 0; i < path.size; i++) {
-        uint8_t c = path.data[i];
-        bool plain = isalnum(c) || (c != 0 && strchr("-_.~$&+,/:;=@", c) != NULL);
-        text_print(&location, plain ? "%c" : "%%%02X", c);
-    }
+    text_percent_encode(&location, path, "-_.~$&+,/:;=@");
     text_add(&location, suffix);
     text_add(&location, query.size > 0 ? "?" : "");
     text_bytes(&location, query);

@@ -133,8 +133,7 @@ static void send_start(struct consul_snapshot *s, uint64_t size)
 
 static void add_sum(struct text *sums, const uint8_t sum[SHA256_DIGEST_LENGTH], const char *name)
 {
-    for (size_t i = 0; i < SHA256_DIGEST_LENGTH; i++)
-        text_print(sums, "%02x", sum[i]);
+    text_hex_bytes(sums, bytes_of(sum, SHA256_DIGEST_LENGTH));
     text_print(sums, "  %s\n", name);
 }
 

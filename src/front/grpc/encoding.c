@@ -90,26 +90,6 @@ void framing_header_store(uint8_t at[FRAMING_HEADER_SIZE], uint32_t size)
     store_u32(at + 1, __builtin_bswap32(size));
 }
 
-size_t percent_encode(const char *text, char *at, size_t size)
-{
-    static const char digits[] = "0123456789ABCDEF";
-    size_t used = 0;
-    for (; *text != '\0'; text++) {
-        uint8_t byte = (uint8_t)*text;
-        bool plain = byte >= 0x20 && byte <= 0x7e && byte != '%';
-        if (size - used < (plain ? 1U : 3U))
-            break;
-        if (plain) {
-            at[used++] = (char)byte;
-            continue;
-        }
-        at[used++] = '%';
-        at[used++] = digits[byte >> 4];
-        at[used++] = digits[byte & 15];
-    }
-    return used;
-}
-
 bool grpc_timeout_parse(struct bytes text, uint64_t *ret_ns)
 {
     static const char units[] = "HMSmun";

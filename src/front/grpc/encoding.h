@@ -53,9 +53,6 @@ enum status gzip_decompress(struct bytes input, struct buffer *out) MUST_CHECK;
 /* Writes the header of an uncompressed message. */
 void framing_header_store(uint8_t at[FRAMING_HEADER_SIZE], uint32_t size);
 
-/* Writes `text` for the grpc-message trailer: bytes outside of printable ASCII, and '%', as %XX.
- * Returns its length; cuts the text where `size` is too small. */
-size_t percent_encode(const char *text, char *at, size_t size);
 /* The value of a grpc-timeout header in nanoseconds; false if it is not one. */
 bool grpc_timeout_parse(struct bytes text, uint64_t *ret_ns);
 

@@ -110,15 +110,11 @@ static void header_scope(struct stream *stream, struct bytes value)
 {
     stream->scoped = true;
     buffer_clear(&stream->scope);
-    stream->scope.failed = value.size % 2 != 0;
-    for (size_t i = 0; i + 1 < value.size && !stream->scope.failed; i += 2) {
-        int high = hex_value(value.data[i]);
-        int low = hex_value(value.data[i + 1]);
-        if (high < 0 || low < 0)
-            stream->scope.failed = true;
-        else
-            buffer_u8(&stream->scope, (uint8_t)(high * 16 + low));
-    }
+    struct reader digits = reader_of(value);
+    uint8_t *prefix = buffer_extend(&stream->scope, value.size / 2);
+    if (prefix != NULL)
+        read_hex(&digits, prefix, value.size / 2);
+    stream->scope.failed |= !reader_done(&digits);
 }
 
 /* etcd's own clients send "token", and HTTP clients "authorization". */

@@ -24,9 +24,11 @@ static void submit_status(struct rpc *rpc)
         fields[count] = FIELD(GRPC_AGE_FIELD, rpc->age, strlen(rpc->age));
         fields[count++].flags |= NGHTTP2_NV_FLAG_NO_INDEX; /* the value rarely repeats */
     }
-    if (stream->text != NULL)
-        fields[count++] = FIELD("grpc-message", message,
-                                percent_encode(stream_text(stream), message, sizeof message));
+    if (stream->text != NULL) {
+        struct buffer encoded = buffer_over(message, sizeof message);
+        buffer_percent_encode(&encoded, bytes_text(stream_text(stream)), "^%");
+        fields[count++] = FIELD("grpc-message", message, encoded.size);
+    }
     if (!rpc->responding && stream->code == GRPC_UNIMPLEMENTED)
         fields[count++] = FIELD("grpc-accept-encoding", "identity,gzip", strlen("identity,gzip"));
     if (rpc->responding)

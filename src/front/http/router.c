@@ -12,22 +12,11 @@
 
 /* --- Decoding ---------------------------------------------------------------------------------*/
 
-/* Decodes %XX, and in a query also '+'. False: an escape is malformed, and was left as it is. */
 static bool percent_decode(struct arena *arena, struct bytes text, bool query, struct bytes *ret)
 {
-    uint8_t *out = arena_alloc(arena, text.size + 1);
-    size_t size = 0;
-    bool valid = true;
-    while (text.size > 0) {
-        uint8_t c = bytes_take(&text, 1).data[0];
-        struct reader digits = reader_of(bytes_of(text.data, text.size < 2 ? 0 : 2));
-        uint8_t escaped = c == '%' ? (uint8_t)read_digits(&digits, 16, UINT8_MAX) : 0;
-        bool is_escape = c == '%' && text.size >= 2 && reader_done(&digits);
-        valid &= c != '%' || is_escape;
-        text = bytes_from(text, is_escape ? 2 : 0);
-        out[size++] = is_escape ? escaped : query && c == '+' ? ' ' : c;
-    }
-    *ret = bytes_of(out, size);
+    struct buffer out = buffer_over(arena_alloc(arena, text.size + 1), text.size + 1);
+    bool valid = buffer_percent_decode(&out, text, query);
+    *ret = buffer_bytes(&out);
     return valid;
 }
 

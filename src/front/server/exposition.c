@@ -27,11 +27,7 @@ void json_quoted(struct buffer *out, struct bytes text)
 void metric_label(struct text *labels, const char *name, struct bytes value)
 {
     text_print(labels, "%s%s=\"", labels->size > 0 ? "," : "", name);
-    for (size_t i = 0; i < value.size; i++) {
-        uint8_t c = value.data[i];
-        bool plain = c >= ' ' && c <= '~' && c != '"' && c != '\\' && c != '%';
-        text_print(labels, plain ? "%c" : "%%%02X", c);
-    }
+    text_percent_encode(labels, value, "^\"\\%");
     text_add(labels, "\"");
 }
 

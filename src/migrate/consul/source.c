@@ -4,9 +4,9 @@
 #include "migrate/consul/source.h"
 
 #include "base/long_integer.h"
+#include "net/base64.h"
 
 #include <jansson.h>
-#include <openssl/evp.h>
 
 #define ATTEMPTS 4u    /* of a request whose response is truncated */
 #define PAUSE_MS 200u  /* before the second attempt; it doubles until the attempt ATTEMPTS */
@@ -23,19 +23,6 @@ static bool going(const struct source *source)
 
 /* --- Requests --------------------------------------------------------------------------------- */
 
-static void append_encoded(struct buffer *out, struct bytes text)
-{
-    for (size_t i = 0; i < text.size; i++) {
-        uint8_t c = text.data[i];
-        char escape[4];
-        snprintf(escape, sizeof escape, "%%%02X", c);
-        if ((c >= '-' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '_')
-            buffer_u8(out, c);
-        else
-            buffer_text(out, escape);
-    }
-}
-
 /* A request with a body is a PUT. The reply is valid until the next request. */
 static const struct http_reply *send_once(struct source *source, const char *path,
                                           struct bytes name, const char *query, struct bytes body)
@@ -44,10 +31,10 @@ static const struct http_reply *send_once(struct source *source, const char *pat
     struct buffer target;
     buffer_init(&target, session_mem(), INT32_MAX);
     buffer_text(&target, path);
-    append_encoded(&target, name);
+    buffer_percent_encode(&target, name, "-./_");
     buffer_text(&target, query);
     buffer_text(&target, datacenter[0] != '\0' ? "&dc=" : "");
-    append_encoded(&target, bytes_text(datacenter));
+    buffer_percent_encode(&target, bytes_text(datacenter), "-./_");
     const struct http_client_request request = {.method = bytes_text(body.size > 0 ? "PUT" : "GET"),
                                                 .target = buffer_bytes(&target),
                                                 .fields = bytes_text(source->fields),
@@ -186,13 +173,10 @@ static bool value_of(const json_t *value, struct arena *arena, struct bytes *ret
     *ret_value = BYTES_EMPTY;
     if (text.size == 0)
         return json_is_null(value) || json_is_string(value);
-    uint8_t *data = arena_alloc(arena, text.size);
-    int size = EVP_DecodeBlock(data, text.data, (int)text.size);
-    if (text.size % 4 != 0 || size != (int)(text.size / 4 * 3))
-        return false;
-    size -= (text.data[text.size - 1] == '=') + (text.data[text.size - 2] == '=');
-    *ret_value = bytes_of(data, (size_t)size);
-    return true;
+    struct buffer data = buffer_over(arena_alloc(arena, text.size), text.size);
+    bool valid = base64_decode(text, BASE64_STANDARD, &data);
+    *ret_value = buffer_bytes(&data);
+    return valid;
 }
 
 /* --- Names ------------------------------------------------------------------------------------ */

@@ -13,11 +13,7 @@ void http_request_write(const struct http_client_request *request, struct buffer
     char text[48];
     buffer_append(out, request->method);
     buffer_text(out, bytes_begin(request->target, bytes_text("/")) ? " " : " /");
-    for (size_t i = 0; i < request->target.size; i++) {
-        uint8_t c = request->target.data[i];
-        snprintf(text, sizeof text, c > ' ' && c < 0x7f ? "%c" : "%%%02X", c);
-        buffer_text(out, text);
-    }
+    buffer_percent_encode(out, request->target, "^ ");
     buffer_text(out, " HTTP/1.1\r\nHost: ");
     buffer_append(out, request->host);
     buffer_text(out, "\r\n");

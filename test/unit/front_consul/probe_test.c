@@ -3,6 +3,7 @@
 #include "front/consul/probe/redirect.h"
 #include "front/consul/probe/request.h"
 #include "test.h"
+#include "world/real.h"
 
 static void expect_request(struct consul_definition definition, const char *label, const char *wire)
 {
@@ -11,10 +12,11 @@ static void expect_request(struct consul_definition definition, const char *labe
     struct consul_target target;
     definition.type = CONSUL_CHECK_HTTP;
     assert_null(consul_target_parse(&definition, &target));
-    char space[256];
-    struct buffer fields = buffer_over(space, sizeof space);
+    struct buffer fields;
+    buffer_init(&fields, mem_system(), PROBE_FIELDS_MAX);
     struct http_client_request request = probe_request(&definition, &target, &fields);
     http_request_write(&request, &out);
+    buffer_release(&fields);
     assert_string_equal(storage, wire);
     struct text text = text_of(storage, sizeof storage);
     probe_label(&definition, &target, &text);

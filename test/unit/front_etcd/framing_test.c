@@ -111,17 +111,6 @@ static void a_compressed_message_is_noticed(void **state)
     framing_release(&framing);
 }
 
-static void texts_are_percent_encoded(void **state)
-{
-    (void)state;
-    char room[64];
-    size_t size = percent_encode("a b%c\n\xc3\xa9~", room, sizeof room);
-    assert_int_equal(size, strlen("a b%25c%0A%C3%A9~"));
-    assert_memory_equal(room, "a b%25c%0A%C3%A9~", size);
-    assert_int_equal(percent_encode("ab%", room, 4), 2); /* no half an escape */
-    assert_int_equal(percent_encode("", room, 0), 0);
-}
-
 static void timeouts_are_read_as_grpc_writes_them(void **state)
 {
     (void)state;
@@ -157,7 +146,6 @@ int main(void)
         cmocka_unit_test(a_length_alone_takes_no_memory),
         cmocka_unit_test(a_message_above_the_limit_is_refused_by_its_head),
         cmocka_unit_test(a_compressed_message_is_noticed),
-        cmocka_unit_test(texts_are_percent_encoded),
         cmocka_unit_test(timeouts_are_read_as_grpc_writes_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -31,14 +31,9 @@ static bool parse_hex_address(struct bytes digits, struct consul_ip *ret_ip)
     if (digits.size != 2 * V4_SIZE && digits.size != 2 * V6_SIZE)
         return false;
     *ret_ip = (struct consul_ip){.bytes = {[10] = 0xff, [11] = 0xff}};
-    uint8_t *to = ret_ip->bytes + V6_SIZE - digits.size / 2;
-    for (size_t i = 0; i < digits.size; i += 2) {
-        struct reader pair = reader_of(bytes_of(digits.data + i, 2));
-        *to++ = (uint8_t)read_digits(&pair, 16, UINT8_MAX);
-        if (!reader_done(&pair))
-            return false;
-    }
-    return true;
+    struct reader r = reader_of(digits);
+    read_hex(&r, ret_ip->bytes + V6_SIZE - digits.size / 2, digits.size / 2);
+    return reader_done(&r);
 }
 
 static bool parse_reverse(const struct bytes *labels, size_t count, struct consul_ip *ret_ip)
@@ -161,14 +156,10 @@ bool dns_zone_name(const struct dns_zone *zone, struct bytes name, const char *k
 void dns_zone_address_name(const struct dns_zone *zone, const struct consul_ip *ip,
                            struct dns_name *ret_name)
 {
-    static const char hex[] = "0123456789abcdef";
-    struct bytes address = dns_ip_bytes(ip);
-    char digits[2 * V6_SIZE];
-    for (size_t i = 0; i < address.size; i++) {
-        digits[2 * i] = hex[address.data[i] >> 4];
-        digits[2 * i + 1] = hex[address.data[i] & 0xf];
-    }
+    char digits[2 * V6_SIZE + 1];
+    struct text text = text_of(digits, sizeof digits);
+    text_hex_bytes(&text, dns_ip_bytes(ip));
     /* The datacenter and the domain have at most 63 characters each. */
-    bool fits = dns_zone_name(zone, bytes_of(digits, 2 * address.size), "addr", ret_name);
+    bool fits = dns_zone_name(zone, bytes_text(digits), "addr", ret_name);
     ensure(fits);
 }

@@ -2,9 +2,8 @@
  * Consul's agent, and the label that begins the check's output. */
 #include "front/consul/probe/request.h"
 
+#include "net/base64.h"
 #include "net/http/syntax.h"
-
-#include <openssl/evp.h>
 
 static struct bytes method_of(const struct consul_definition *definition)
 {
@@ -19,33 +18,17 @@ static struct bytes header_value(const struct consul_definition *definition, con
     return value;
 }
 
-/* Takes one byte or one %XX escape. */
-static uint8_t take_unescaped(struct bytes *rest)
+static void write_credentials(struct buffer *out, struct bytes credentials)
 {
-    uint8_t c = bytes_take(rest, 1).data[0];
-    if (c != '%' || rest->size < 2 || hex_value(rest->data[0]) < 0 || hex_value(rest->data[1]) < 0)
-        return c;
-    const uint8_t *digits = bytes_take(rest, 2).data;
-    return (uint8_t)(hex_value(digits[0]) * 16 + hex_value(digits[1]));
-}
-
-static void write_credentials(struct buffer *out, struct bytes rest)
-{
-    bool needs_colon = memchr(rest.data, ':', rest.size) == NULL;
+    struct buffer plain;
+    buffer_init(&plain, out->mem, credentials.size + 1);
+    (void)buffer_percent_decode(&plain, credentials, false);
+    if (memchr(credentials.data, ':', credentials.size) == NULL)
+        buffer_u8(&plain, ':');
     buffer_text(out, "Authorization: Basic ");
-    while (rest.size > 0 || needs_colon) {
-        uint8_t group[3];
-        uint8_t encoded[5];
-        int size = 0;
-        while (size < 3 && rest.size > 0)
-            group[size++] = take_unescaped(&rest);
-        if (size < 3 && needs_colon) {
-            group[size++] = ':';
-            needs_colon = false;
-        }
-        buffer_append(out, bytes_of(encoded, (size_t)EVP_EncodeBlock(encoded, group, size)));
-    }
+    base64_encode(buffer_bytes(&plain), BASE64_STANDARD, out);
     buffer_text(out, "\r\n");
+    buffer_release(&plain);
 }
 
 /* A check cannot set the fields that frame the request, so it cannot append a second one. */
