@@ -3,6 +3,8 @@
  * or hang, and sends each result through a pipe. */
 #include "sim_jobs.h"
 
+#include "world/file_sync.h"
+
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
@@ -64,21 +66,6 @@ static uint64_t worker_cpu_ns(const struct worker *worker)
     return clock_getcpuclockid(worker->pid, &clock) == 0 ? read_clock(clock) : 0;
 }
 
-static bool write_all(int file, const void *data, size_t size)
-{
-    const char *at = data;
-    while (size > 0) {
-        ssize_t written = write(file, at, size);
-        if (written < 0 && errno == EINTR)
-            continue;
-        if (written <= 0)
-            return false;
-        at += written;
-        size -= (size_t)written;
-    }
-    return true;
-}
-
 static void work(const struct sim_jobs *jobs, struct progress *progress, uint64_t first, int pipe)
 {
     static struct report report;
@@ -91,7 +78,7 @@ static void work(const struct sim_jobs *jobs, struct progress *progress, uint64_
         jobs->task(jobs->owner, i, &options);
         sim_run(&options, &report.result);
         report.task = i;
-        if (!write_all(pipe, &report, sizeof report))
+        if (!write_fully(pipe, bytes_of(&report, sizeof report)))
             break;
         progress->task = NOTHING;
         if (jobs->tasks - i <= jobs->workers)

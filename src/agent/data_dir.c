@@ -2,6 +2,8 @@
  * atomically, and only its owner may read it, because registrations include tokens. */
 #include "agent/internal.h"
 
+#include "world/file_sync.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -16,17 +18,7 @@
 
 int agent_replace_file(int directory, const char *partial, const char *name, struct bytes rest)
 {
-    int fd =
-        openat(directory, partial, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (fd < 0)
-        return errno;
-    for (ssize_t size; rest.size > 0 && (size = write(fd, rest.data, rest.size)) >= 0;)
-        rest = bytes_from(rest, (size_t)size);
-    bool durable = rest.size == 0 && fsync(fd) == 0 &&
-                   renameat(directory, partial, directory, name) == 0 && fsync(directory) == 0;
-    int error = durable ? 0 : errno;
-    (void)close(fd);
-    return error;
+    return file_replace(directory, partial, name, rest, 0600) ? 0 : errno;
 }
 
 static bool fail_file(const struct agent *agent, const char *name, int number, struct text *error)

@@ -58,20 +58,8 @@ static bool replace(struct init *init, const char *path, const char *text, mode_
 {
     const char *base = strrchr(path, '/') + 1;
     const char *temporary = init_format(init, "%.*s.tmp.%s", (int)(base - path), path, base);
-    size_t size = strlen(text);
-    (void)unlink(temporary);
-    int file = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (file >= 0)
-        errno = ENOSPC; /* the cause of a short write */
-    bool good = file >= 0 && write(file, text, size) == (ssize_t)size && fchmod(file, mode) == 0 &&
-                fsync(file) == 0 && rename(temporary, path) == 0 && sync_parent(path);
-    if (!good) {
-        text_print(&init->error, "cannot write %s: %s", path, strerror(errno));
-        (void)unlink(temporary);
-    }
-    if (file >= 0)
-        close(file);
-    return good;
+    return file_replace(AT_FDCWD, temporary, path, bytes_text(text), mode) ||
+           text_fail(&init->error, "cannot write %s: %s", path, strerror(errno));
 }
 
 bool init_write(struct init *init, const char *name, const char *text, mode_t mode)

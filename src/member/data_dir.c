@@ -10,6 +10,7 @@
 #include "member/offline/staging.h"
 #include "member/offline/target.h"
 #include "world/file_map.h"
+#include "world/file_sync.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -246,12 +247,8 @@ static bool write_guard(const char *directory, const char *member, struct text *
         return text_fail(why, "cannot create %s: %s", member, strerror(errno));
     if (!target_write(member, "snap", guard_text, why))
         return false;
-    int root = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool good = (root >= 0 && fsync(root) == 0) ||
-                text_fail(why, "cannot sync %s: %s", directory, strerror(errno));
-    if (root >= 0)
-        close(root);
-    return good;
+    return sync_directory(AT_FDCWD, directory) ||
+           text_fail(why, "cannot sync %s: %s", directory, strerror(errno));
 }
 
 void data_dir_guard(struct local_member *m)

@@ -8,6 +8,7 @@
 
 #include "front/zookeeper/front.h"
 #include "member/offline/target.h"
+#include "world/file_sync.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -89,16 +90,6 @@ bool zoo_files_check(struct local_member *m)
     return note_need_of_import(m);
 }
 
-static bool sync_directory(const char *directory)
-{
-    int descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (descriptor < 0)
-        return false;
-    bool synced = fsync(descriptor) == 0;
-    (void)close(descriptor);
-    return synced;
-}
-
 /* An earlier migration may have left its files too. The newest have the highest number. */
 static void choose_name(const char *directory, bool unused, char ret_name[NAME_SIZE])
 {
@@ -130,7 +121,7 @@ static bool replace(struct local_member *m, const char *directory, struct text *
     struct path aside = path_in(directory, name);
     (void)chmod(draft.text, 0444); /* for whoever looks for the files */
     if ((moves && rename(theirs.text, aside.text) != 0) || rename(draft.text, theirs.text) != 0 ||
-        !sync_directory(directory)) {
+        !sync_directory(AT_FDCWD, directory)) {
         (void)text_fail(why, "cannot replace %s: %s", theirs.text, strerror(errno));
         (void)unlink(draft.text);
         return false;

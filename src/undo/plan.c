@@ -5,6 +5,7 @@
 #include "undo/internal.h"
 
 #include "session/signals.h"
+#include "world/file_sync.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -139,11 +140,7 @@ static bool create_in(struct undo_plan *plan, const char *directory)
         handle_signals(on_signal);
     }
     if (plan->file >= 0 && write_buffer(plan)) {
-        int parent = open(absolute, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        if (parent >= 0) {
-            (void)fsync(parent);
-            close(parent);
-        }
+        (void)sync_directory(AT_FDCWD, absolute);
         return true;
     }
     snprintf(plan->unsaved, sizeof plan->unsaved, "cannot save the plan in %.200s: %s", directory,

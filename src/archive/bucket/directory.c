@@ -3,6 +3,7 @@
 #include "archive/bucket/backend.h"
 #include "base/unicode.h"
 #include "net/address.h"
+#include "world/file_sync.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -144,12 +145,7 @@ static enum bucket_result peek(struct bucket *bucket, const char *name, struct b
 
 static int sync_folder(const char *path)
 {
-    int folder = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (folder < 0)
-        return errno;
-    int number = fsync(folder) == 0 || errno == EINVAL ? 0 : errno; /* EINVAL: SMB has no need */
-    close(folder);
-    return number;
+    return sync_directory(AT_FDCWD, path) || errno == EINVAL ? 0 : errno; /* SMB has no need */
 }
 
 /* Syncs each folder whose '/' is at or after `from`. All of them, because the process that has
@@ -200,22 +196,6 @@ static void sweep(const struct directory *directory)
     closedir(folder);
 }
 
-/* Closes the file. */
-static int write_file(int file, struct bytes content)
-{
-    int number = 0;
-    while (content.size > 0 && number == 0) {
-        ssize_t count = write(file, content.data, content.size);
-        if (count >= 0)
-            bytes_take(&content, (size_t)count);
-        else if (errno != EINTR)
-            number = errno;
-    }
-    if (number == 0 && fsync(file) != 0)
-        number = errno;
-    return close(file) != 0 && number == 0 ? errno : number;
-}
-
 /* NFS has only the first way to do this, and exFAT only the second. */
 static int link_if_absent(const char *temporary, const char *path)
 {
@@ -247,7 +227,7 @@ static enum bucket_result create(struct bucket *bucket, const char *name, struct
     path_of(directory, TEMPORARY "XXXXXX", temporary);
     sweep(directory);
     int file = mkostemp(temporary, O_CLOEXEC);
-    int number = file < 0 ? errno : write_file(file, content);
+    int number = file_finish(file, content) ? 0 : errno;
     if (number == 0)
         number = publish(directory, temporary, path);
     if (file >= 0)

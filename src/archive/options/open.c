@@ -95,13 +95,10 @@ int archive_key_file_write(const char *path)
     int file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (file < 0)
         return errno;
-    errno = ENOSPC; /* the cause of a short write */
-    bool good =
-        write(file, line, text.size) == (ssize_t)text.size && fsync(file) == 0 && sync_parent(path);
-    int error = good ? 0 : errno;
-    close(file);
-    if (!good)
-        (void)unlink(path);
+    if (file_finish(file, bytes_text(line)) && sync_parent(path))
+        return 0;
+    int error = errno;
+    (void)unlink(path);
     return error;
 }
 

@@ -98,17 +98,6 @@ static void give_to_sudo_user(int fd, const char *path)
     free(copy);
 }
 
-static bool write_bytes_to(int fd, struct bytes bytes)
-{
-    while (bytes.size > 0) {
-        ssize_t written = write(fd, bytes.data, bytes.size);
-        if (written < 0)
-            return false;
-        bytes = bytes_from(bytes, (size_t)written);
-    }
-    return true;
-}
-
 /* Returns NULL, or the cause of the failure. */
 static const char *write_backup(struct backup *backup, int fd, uint64_t *ret_size)
 {
@@ -122,14 +111,14 @@ static const char *write_backup(struct backup *backup, int fd, uint64_t *ret_siz
         *ret_size += piece.size;
         if (state != BACKUP_MORE && state != BACKUP_WHOLE)
             failure = "the state is too large for etcd's format";
-        else if (!write_bytes_to(fd, buffer_bytes(&piece)))
+        else if (!write_fully(fd, buffer_bytes(&piece)))
             failure = strerror(errno);
         else if (piece.size > 0)
             progress_show("Writing the backup", *ret_size, backup_size(backup));
     }
     buffer_release(&piece);
     backup_sum(backup, sum);
-    if (failure == NULL && (!write_bytes_to(fd, bytes_of(sum, sizeof sum)) || fsync(fd) != 0))
+    if (failure == NULL && (!write_fully(fd, bytes_of(sum, sizeof sum)) || fsync(fd) != 0))
         failure = strerror(errno);
     return failure;
 }

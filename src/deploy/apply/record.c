@@ -83,16 +83,12 @@ static bool append(struct apply *apply, const char *text)
     bool open_line =
         file >= 0 && lseek(file, -1, SEEK_END) >= 0 && read(file, &last, 1) == 1 && last != '\n';
     const char *line = arena_print(&apply->round, "%s%s\n", open_line ? "\n" : "", text);
-    errno = file < 0 ? errno : ENOSPC; /* a short write sets none */
-    bool written = file >= 0 && write(file, line, strlen(line)) == (ssize_t)strlen(line) &&
-                   fsync(file) == 0 && sync_parent(apply->record_path);
+    bool written = file_finish(file, bytes_text(line)) && sync_parent(apply->record_path);
     if (!written)
         text_print(&apply->why,
                    "cannot write %s: %s.\nThat file prevents a second bootstrap, and the return of "
                    "removed members. Make it and its directory writable.",
                    apply->record_path, strerror(errno));
-    if (file >= 0)
-        close(file);
     return written;
 }
 

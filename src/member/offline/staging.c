@@ -4,6 +4,7 @@
 #include "journal/files.h"
 #include "member/offline/target.h"
 #include "world/file_map.h"
+#include "world/file_sync.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -34,14 +35,10 @@ static bool cannot(const char *verb, const struct path *path, struct text *error
     return text_fail(error, "cannot %s %s: %s", verb, path->text, strerror(errno));
 }
 
-static bool sync_parent(struct path path, struct text *error)
+static bool sync_name(struct path path, struct text *error)
 {
     *strrchr(path.text, '/') = '\0';
-    int file = open(path.text, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool good = (file >= 0 && fsync(file) == 0) || cannot("sync", &path, error);
-    if (file >= 0)
-        close(file);
-    return good;
+    return sync_directory(AT_FDCWD, path.text) || cannot("sync", &path, error);
 }
 
 /* A missing source was moved before, or never existed. */
@@ -51,13 +48,13 @@ static bool move(const char *directory, const char *from, const char *to, struct
     struct path target = path_of(directory, to);
     if (rename(source.text, target.text) != 0)
         return errno == ENOENT || cannot("move", &source, error);
-    return sync_parent(target, error) && sync_parent(source, error);
+    return sync_name(target, error) && sync_name(source, error);
 }
 
 static bool make(const char *directory, const char *name, struct text *error)
 {
     struct path path = path_of(directory, name);
-    return mkdir(path.text, 0700) == 0 ? sync_parent(path, error) : cannot("create", &path, error);
+    return mkdir(path.text, 0700) == 0 ? sync_name(path, error) : cannot("create", &path, error);
 }
 
 static int remove_entry(const char *path, const struct stat *found, int type, struct FTW *walk)
@@ -81,12 +78,7 @@ bool staging_write(const char *directory, const char *name, struct bytes content
     int file = open(path.text, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (file < 0)
         return cannot("create", &path, error);
-    for (ssize_t moved;
-         contents.size > 0 && (moved = write(file, contents.data, contents.size)) > 0;)
-        contents = bytes_from(contents, (size_t)moved);
-    bool good = (contents.size == 0 && fsync(file) == 0) || cannot("write", &path, error);
-    close(file);
-    return good;
+    return file_finish(file, contents) || cannot("write", &path, error);
 }
 
 bool staging_begin(const char *directory, struct text *error)

@@ -2,6 +2,8 @@
  * interrupted restore recognizable, so that no member starts on it (target.h). */
 #include "member/offline/target.h"
 
+#include "world/file_sync.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -129,16 +131,11 @@ static bool give_entry(int parent, const char *name, const struct stat *root)
 
 bool target_write(const char *directory, const char *name, const char *contents, struct text *error)
 {
-    size_t size = strlen(contents);
     int root = open(directory, DIRECTORY_FLAGS);
-    bool good = root >= 0 && remove_entry(root, name, NULL);
-    int file = good ? openat(root, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600) : -1;
-    good = file >= 0 && write(file, contents, size) == (ssize_t)size && fsync(file) == 0 &&
-           fsync(root) == 0;
+    bool good = root >= 0 && remove_entry(root, name, NULL) &&
+                file_create(root, name, bytes_text(contents)) && fsync(root) == 0;
     if (!good)
         (void)text_fail(error, "cannot write %s/%s: %s", directory, name, strerror(errno));
-    if (file >= 0)
-        close(file);
     if (root >= 0)
         close(root);
     return good;

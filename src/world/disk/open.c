@@ -4,6 +4,8 @@
  * are writable by a group. `synod serve` warns about them. */
 #include "world/disk/disk.h"
 
+#include "world/file_sync.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -27,13 +29,9 @@ static enum status disk_cannot(struct text *error, const char *what, const char 
 /* A directory that was just made is only there after a power cut if its parent was synced. */
 static enum status disk_sync_parent(int root, struct text *error, const char *path)
 {
-    int parent = openat(root, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int failed = parent < 0 || fsync(parent) != 0 ? errno : 0;
-    if (parent >= 0)
-        close(parent);
-    if (failed == 0)
+    if (sync_directory(root, ".."))
         return STATUS_OK;
-    return disk_cannot(error, "sync the parent of", path, failed);
+    return disk_cannot(error, "sync the parent of", path, errno);
 }
 
 /* A killed member holds its lock until the kernel has freed its memory. Waits up to 2 s, so that a
