@@ -1,7 +1,7 @@
 /* Fuzz: any bytes as a token of either kind, as the claims of a JWT that is well signed, as JSON of
  * a request, and as a message that becomes JSON. */
+#include "base/json_text.h"
 #include "front/grpc/encoding.h"
-#include "front/grpc/json_text.h"
 #include "front/server/users/token.h"
 #include "libc_mem.h"
 #include "net/base64.h"

@@ -1,8 +1,7 @@
 /* Typed access to JSON bodies, over Jansson. */
 #include "front/consul/decode.h"
 
-#include "base/long_integer.h"
-#include "front/grpc/json_text.h"
+#include "base/json_text.h"
 #include "net/base64.h"
 
 #include <ctype.h>

@@ -70,4 +70,10 @@ bool json_to_message(const json_t *object, const ProtobufCMessageDescriptor *typ
 bool message_to_json(struct bytes message, const ProtobufCMessageDescriptor *type,
                      struct buffer *out);
 
+/* Parses a request without rounding or rejecting any number: an integer in any notation becomes a
+ * JSON integer, or a string if it exceeds int64. Any other number becomes a real, whose value is
+ * meaningless. NULL: `error` says why, and quotes nothing, since the text may hold a password.
+ * It stays empty if the text is too large. */
+json_t *json_load_request(struct bytes text, struct mem *mem, struct text *error);
+
 #endif

@@ -5,8 +5,8 @@
 #ifndef SYNOD_FRONT_GRPC_GATEWAY_H
 #define SYNOD_FRONT_GRPC_GATEWAY_H
 
+#include "base/json_text.h"
 #include "front/grpc/http2.h"
-#include "front/grpc/json_text.h"
 #include "front/http/websocket.h"
 
 struct json_call {

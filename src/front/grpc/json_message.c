@@ -1,8 +1,8 @@
 /* Converts between JSON and protobuf for the gateway, by the message's descriptor and with the
  * conventions in encoding.h. Both directions work directly on the wire format, so no protobuf-c
  * structure is ever built. */
+#include "base/json_text.h"
 #include "front/grpc/encoding.h"
-#include "front/grpc/json_text.h"
 
 #include "base/json.h"
 #include "net/base64.h"
@@ -283,4 +283,23 @@ bool message_to_json(struct bytes message, const ProtobufCMessageDescriptor *typ
 {
     struct json json = json_into(out);
     return add_object(&json, message, type, 0) && !out->failed;
+}
+
+json_t *json_load_request(struct bytes text, struct mem *mem, struct text *error)
+{
+    struct buffer copy;
+    json_error_t where;
+    buffer_init(&copy, mem, 2 * text.size + ((size_t)2 << 20));
+    struct bytes exact = json_normalize_numbers(text, &copy);
+    json_t *value =
+        copy.failed ? NULL : json_loadb((const char *)exact.data, exact.size, 0, &where);
+    if (value == NULL && !copy.failed) {
+        const char *quote = strstr(where.text, " near ");
+        size_t size = quote != NULL ? (size_t)(quote - where.text) : strlen(where.text);
+        text_bytes(error, bytes_of(where.text, size));
+        if (copy.size == 0) /* otherwise positions have shifted */
+            text_print(error, " at byte %d", where.position);
+    }
+    buffer_release(&copy);
+    return value;
 }

@@ -3,7 +3,7 @@
  * also reach keys that no URL can name, such as those with "//". */
 #include "migrate/consul/source.h"
 
-#include "base/long_integer.h"
+#include "base/json_text.h"
 #include "net/base64.h"
 
 #include <jansson.h>

@@ -1,6 +1,6 @@
 /* Requests and answers as JSON, as etcd's gateway has them. */
+#include "base/json_text.h"
 #include "front/grpc/encoding.h"
-#include "front/grpc/json_text.h"
 #include "front_etcd/support_replica.h"
 #include "test.h"
 

@@ -1,11 +1,8 @@
-/* Finds the end of a JSON request that arrives in pieces, and parses it without losing integers.
+/* Finds the end of a JSON object that arrives in pieces, and keeps its integers exact.
  *
  * Jansson rejects integers above 2^63 - 1, and rounds numbers with a fraction or an exponent to
  * doubles. Such numbers are therefore rewritten before Jansson sees them. */
-#include "front/grpc/json_text.h"
-
-#include <ctype.h>
-#include <inttypes.h>
+#include "base/json_text.h"
 
 #define EXACT_DIGITS 18           /* always fit an int64 */
 #define EXPONENT_MAX 1000000000LL /* larger than any request is long */
@@ -46,6 +43,11 @@ struct decimal {
     int64_t exponent;
 };
 
+static bool is_digit(uint8_t c)
+{
+    return c >= '0' && c <= '9';
+}
+
 static bool take_one_of(struct bytes *text, uint8_t a, uint8_t b)
 {
     bool found = text->size > 0 && (text->data[0] == a || text->data[0] == b);
@@ -62,7 +64,7 @@ static bool take_sign(struct bytes *text)
 static bool take_digits(struct bytes *text, struct bytes *ret_digits)
 {
     size_t size = 0;
-    while (size < text->size && isdigit(text->data[size]))
+    while (size < text->size && is_digit(text->data[size]))
         size++;
     *ret_digits = bytes_take(text, size);
     return size > 0;
@@ -118,10 +120,14 @@ bool json_integer_parse(struct bytes text, struct json_integer *ret_integer)
            decimal_to_integer(&decimal, ret_integer);
 }
 
-/* --- Loading ----------------------------------------------------------------------------------*/
+/* --- Rewriting --------------------------------------------------------------------------------*/
 
-static void write_number(struct buffer *out, const struct decimal *decimal)
+typedef void number_writer(struct buffer *out, const struct decimal *decimal, struct bytes literal);
+
+static void write_normalized(struct buffer *out, const struct decimal *decimal,
+                             struct bytes literal)
 {
+    (void)literal;
     struct json_integer integer;
     if (!decimal_to_integer(decimal, &integer)) {
         buffer_text(out, "0.5 "); /* the space keeps malformed text after it malformed */
@@ -135,15 +141,24 @@ static void write_number(struct buffer *out, const struct decimal *decimal)
     buffer_text(out, digits);
 }
 
-/* Returns `text` itself if it needs no change. Malformed numbers are left for Jansson to report. */
-static struct bytes rewrite_numbers(struct bytes text, struct buffer *out)
+static void write_marked(struct buffer *out, const struct decimal *decimal, struct bytes literal)
+{
+    bool only_digits = literal.size == decimal->whole.size;
+    buffer_text(out, only_digits ? "\"\\u0000" : "");
+    buffer_append(out, literal);
+    buffer_text(out, only_digits ? "\"" : "");
+}
+
+/* Passes each number but a short, plain integer to `write`, and returns `text` itself if there is
+ * none. Malformed numbers are left for Jansson to report. */
+static struct bytes rewrite_numbers(struct bytes text, number_writer *write, struct buffer *out)
 {
     struct json_scanner scanner = {0};
     size_t copied = 0;
     size_t at = 0;
     while (at < text.size) {
         uint8_t c = text.data[at];
-        if (!scan_byte(&scanner, c) || (c != '-' && !isdigit(c))) {
+        if (!scan_byte(&scanner, c) || (c != '-' && !is_digit(c))) {
             at++;
             continue;
         }
@@ -155,7 +170,7 @@ static struct bytes rewrite_numbers(struct bytes text, struct buffer *out)
         if (valid &&
             (end - at > decimal.whole.size + decimal.negative || end - at > EXACT_DIGITS)) {
             buffer_append(out, bytes_of(text.data + copied, at - copied));
-            write_number(out, &decimal);
+            write(out, &decimal, bytes_of(text.data + at, end - at));
             copied = end;
         }
         at = end;
@@ -166,21 +181,21 @@ static struct bytes rewrite_numbers(struct bytes text, struct buffer *out)
     return buffer_bytes(out);
 }
 
-json_t *json_load_request(struct bytes text, struct mem *mem, struct text *error)
+struct bytes json_normalize_numbers(struct bytes text, struct buffer *out)
 {
-    struct buffer copy;
-    json_error_t where;
-    buffer_init(&copy, mem, 2 * text.size + ((size_t)2 << 20));
-    struct bytes exact = rewrite_numbers(text, &copy);
-    json_t *value =
-        copy.failed ? NULL : json_loadb((const char *)exact.data, exact.size, 0, &where);
-    if (value == NULL && !copy.failed) {
-        const char *quote = strstr(where.text, " near ");
-        size_t size = quote != NULL ? (size_t)(quote - where.text) : strlen(where.text);
-        text_bytes(error, bytes_of(where.text, size));
-        if (copy.size == 0) /* otherwise positions have shifted */
-            text_print(error, " at byte %d", where.position);
-    }
-    buffer_release(&copy);
-    return value;
+    return rewrite_numbers(text, write_normalized, out);
+}
+
+struct bytes quote_long_integers(struct arena *arena, struct bytes json)
+{
+    struct buffer out = buffer_over(arena_alloc(arena, 2 * json.size), 2 * json.size);
+    return rewrite_numbers(json, write_marked, &out);
+}
+
+bool unquote_long_integer(struct bytes string, uint64_t *ret_number)
+{
+    struct reader r = reader_of(string);
+    bool marked = read_u8(&r) == 0;
+    *ret_number = read_digits(&r, 10, UINT64_MAX);
+    return marked && reader_done(&r);
 }
