@@ -228,9 +228,32 @@ static void the_smallest_write_quorum_is_what_brute_force_says(void **state)
     }
 }
 
+static void members_each_visits_a_copy_of_the_set_in_order(void **state)
+{
+    (void)state;
+    char storage[32];
+    struct text seen = text_of(storage, sizeof storage);
+    member_set set = UINT64_C(1) << 63 | 0x25;
+    members_each (i, set) {
+        set = 0;
+        if (i == 2)
+            continue;
+        text_print(&seen, "%u ", i);
+    }
+    members_each (i, set)
+        text_print(&seen, "%u ", i);
+    members_each (i, 0x18) {
+        text_print(&seen, "%u", i);
+        if (i == 3)
+            break;
+    }
+    assert_string_equal(storage, "0 5 63 3");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(members_each_visits_a_copy_of_the_set_in_order),
         cmocka_unit_test(majority_is_more_than_half),
         cmocka_unit_test(flexible_systems_are_valid_exactly_when_counts_overlap),
         cmocka_unit_test(weighted_is_more_than_half_of_the_weight),

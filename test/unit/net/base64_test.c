@@ -1,0 +1,57 @@
+/* What each form of base64 accepts and writes. */
+#include "net/base64.h"
+#include "test.h"
+
+static void each_form_accepts_only_its_own_texts(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *text;
+        const char *bytes;
+        bool accepted[3]; /* standard, URL, any */
+    } cases[] = {
+        {"", "", {true, true, true}},
+        {"YWJj", "abc", {true, true, true}},
+        {"YQ==", "a", {true, false, true}},
+        {"YWI", "ab", {false, true, true}},
+        {"YQ=", "a", {false, false, true}},
+        {"YWJj====", "abc", {false, false, true}},
+        {"Y\r\nQ=\n=\n", "a", {true, false, true}},
+        {"\n", "", {true, false, true}},
+        {"+/+/", "\xfb\xff\xbf", {true, false, true}},
+        {"-_-_", "\xfb\xff\xbf", {false, true, true}},
+        {"YQ==YQ==", "", {false, false, false}},
+        {"Y===", "", {false, false, false}},
+        {"YWJj    ", "", {false, false, false}},
+    };
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        for (enum base64_form form = BASE64_STANDARD; form <= BASE64_ANY; form++) {
+            char storage[16];
+            struct buffer out = buffer_over(storage, sizeof storage);
+            buffer_u8(&out, '>');
+            bool accepted = base64_decode(bytes_text(cases[i].text), form, &out);
+            assert_int_equal(accepted, cases[i].accepted[form]);
+            if (accepted)
+                assert_true(bytes_is(bytes_from(buffer_bytes(&out), 1), cases[i].bytes));
+        }
+    }
+}
+
+static void only_the_standard_form_is_padded(void **state)
+{
+    (void)state;
+    char storage[16];
+    struct buffer out = buffer_over(storage, sizeof storage);
+    base64_encode(bytes_text("\xfb\xff"), BASE64_STANDARD, &out);
+    base64_encode(bytes_text("\xfb\xff"), BASE64_URL, &out);
+    assert_true(bytes_is(buffer_bytes(&out), "+/8=-_8"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_form_accepts_only_its_own_texts),
+        cmocka_unit_test(only_the_standard_form_is_padded),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
