@@ -388,7 +388,10 @@ def variants(check, run):
 def upgrade(check, run):
     """From the last release. Apply names the command that finishes the upgrade, until it has run."""
     site = Site(run, "upgraded", [1, 2, 3])
-    site.start(1, 2, 3, server=[releases.release(), "serve"])
+    site.start(1, 2, server=[releases.release(), "serve"])
+    cluster.wait_until("apply knows why a host of the last release waits",
+                       lambda: "m1: it is empty, and has heard of no cluster" in site.apply("--bootstrap", "--timeout", "2s")[1])
+    site.start(3, server=[releases.release(), "serve"])
     says(check, "the last release is bootstrapped", site.apply("--bootstrap"), 0)
     for number in 1, 2, 3:
         site.kill(number)

@@ -148,6 +148,22 @@ def ca_change(run, check):
     check.equal("no link was closed", logged(observer, "lost the connection"), lost)
 
 
+def distrusted_ca(run, check):
+    """One member sees its own check fail, and the other gets a TLS alert. Both name the same cause."""
+    made = run.cluster(size=2, name="distrust")
+    pki = Pki(made.folder)
+    old, new = pki.ca("old", days=400), pki.ca("new", days=400)
+    one, two = made.members
+    for member in made.members:
+        member.peer_url = member.advertised = member.peer_url.replace("http:", "https:")
+    for member, leaf, trusted in (one, pki.leaf(old), pki.join([old, new])), (two, pki.leaf(new), new):
+        member.start("--peer-cert-file", leaf, "--peer-key-file", pki.leaf_key, "--peer-trusted-ca-file", trusted, "--peer-client-cert-auth")
+    said = f"{two.name} does not trust the CA of {one.name}"
+    for member in made.members:
+        url = member.client_url + "/status.json"
+        check(f"{member.name} names the CA", cluster.wait_until(said, lambda url=url: said in str(cluster.http_get(url)), seconds=25))
+
+
 def passing_failure(run, check):
     made = run.cluster(size=1, name="passing")
     pki = Pki(made.folder)
@@ -271,7 +287,8 @@ def expired_client_port(run, check):
 
 def test(run):
     check = cluster.Checks()
-    for part in (quota, expired_client_port, certificates, ca_change, passing_failure, archive_reports, from_init, lost_archive, limits):
+    for part in (quota, expired_client_port, certificates, ca_change, distrusted_ca, passing_failure, archive_reports, from_init,
+                 lost_archive, limits):
         part(run, check)
     check.finish()
 
