@@ -157,7 +157,8 @@ def distrusted_ca(run, check):
     for member in made.members:
         member.peer_url = member.advertised = member.peer_url.replace("http:", "https:")
     for member, leaf, trusted in (one, pki.leaf(old), pki.join([old, new])), (two, pki.leaf(new), new):
-        member.start("--peer-cert-file", leaf, "--peer-key-file", pki.leaf_key, "--peer-trusted-ca-file", trusted, "--peer-client-cert-auth")
+        member.start("--peer-cert-file", leaf, "--peer-key-file", pki.leaf_key, "--peer-trusted-ca-file", trusted,
+                     "--peer-client-cert-auth")
     said = f"{two.name} does not trust the CA of {one.name}"
     for member in made.members:
         url = member.client_url + "/status.json"
