@@ -1,9 +1,9 @@
 /* Chooses the kind of source from the arguments of `synod import`, and runs the import. */
-#include "migrate/import.h"
 #include "migrate/copy/check.h"
 #include "migrate/copy/record.h"
 #include "migrate/migrate.h"
 #include "migrate/shard/shard.h"
+#include "migrate/zookeeper/graft.h"
 
 #include <unistd.h>
 

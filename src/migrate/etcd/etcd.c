@@ -4,7 +4,7 @@
 #include "migrate/copy/guard.h"
 #include "migrate/copy/preflight.h"
 #include "migrate/copy/record.h"
-#include "migrate/import.h"
+#include "migrate/zookeeper/graft.h"
 #include "service/kv/command.h"
 
 #define QUIET_MS 500u /* for at least so long the source must see no put at the switch */

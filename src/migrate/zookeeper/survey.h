@@ -4,7 +4,7 @@
 #define SYNOD_MIGRATE_ZOOKEEPER_SURVEY_H
 
 #include "migrate/copy/guard.h"
-#include "migrate/import.h"
+#include "migrate/zookeeper/graft.h"
 
 #define SURVEY_BATCH_MAX 128u
 

@@ -1,8 +1,8 @@
 /* synod import: keys come from an etcd (etcd.c); a tree is read from a running ZooKeeper (live.c)
  * or from its files (files.c), checked (survey.c), and written to the cluster (tree.c). Consul's
  * keys are copied by consul/copy.c. */
-#ifndef SYNOD_MIGRATE_IMPORT_H
-#define SYNOD_MIGRATE_IMPORT_H
+#ifndef SYNOD_MIGRATE_ZOOKEEPER_GRAFT_H
+#define SYNOD_MIGRATE_ZOOKEEPER_GRAFT_H
 
 #include "migrate/copy/check.h"
 #include "service/znode/jute.h"

@@ -4,8 +4,8 @@
  * One request is in flight at a time, and an unknown outcome ends the import: after a retry, the
  * first attempt could still be applied on top of newer requests.
  */
+#include "migrate/zookeeper/graft.h"
 #include "migrate/copy/record.h"
-#include "migrate/import.h"
 #include "session/copying.h"
 
 #define BATCH_BYTES_MAX ((size_t)256 * 1024) /* a larger node is written alone */
