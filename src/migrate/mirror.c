@@ -6,6 +6,7 @@
  * a retry, the first attempt could still be applied later, on top of newer changes.
  */
 #include "migrate/copy/copier.h"
+#include "migrate/import.h"
 #include "migrate/migrate.h"
 
 #define TXN_OPS_MAX 128                     /* the members' default limit */
@@ -151,7 +152,7 @@ enum exit_code migrate_mirror(struct session *source, const struct options *opti
     if (code != EXIT_CODE_OK)
         return code;
     mirror.import =
-        (struct import){.session = &mirror.destination, .options = options, .etcd = true};
+        (struct import){.source = &etcd_source, .session = &mirror.destination, .options = options};
     copier_init(&mirror.copier, &mirror.import, source, mirror.prefix);
     arena_init(&mirror.arena, session_mem());
     code = mirror_run(&mirror, options);

@@ -21,7 +21,6 @@ __typeof__(dial_close) fake_close __asm__("__wrap_dial_close");
 __typeof__(uv_run) fake_run __asm__("__wrap_uv_run");
 __typeof__(uv_sleep) fake_sleep __asm__("__wrap_uv_sleep");
 __typeof__(session_try) fake_call __asm__("__wrap_session_try");
-__typeof__(import_prepare) fake_prepare __asm__("__wrap_import_prepare");
 __typeof__(survey_tree) fake_survey __asm__("__wrap_survey_tree");
 __typeof__(record_before_write) fake_record __asm__("__wrap_record_before_write");
 
@@ -77,15 +76,11 @@ enum exit_code fake_call(struct session *session, const struct rpc_method *metho
     return EXIT_CODE_OK;
 }
 
-void fake_prepare(struct import *prepared)
-{
-    prepared->top = prepared->path;
-}
-
-bool fake_survey(struct import *surveyed, const struct survey_source *walker)
+bool fake_survey(struct graft *surveyed, const struct survey_source *walker)
 {
     (void)walker;
-    return surveyed->code == EXIT_CODE_OK;
+    surveyed->top = surveyed->path;
+    return import.code == EXIT_CODE_OK;
 }
 
 void fake_record(struct import *recorded)
@@ -103,11 +98,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ensure(options_parse(&options, cmd_import.spec, 3, argv) == OPTIONS_RUN);
     packets = reader_of(bytes_of(data, size));
     packets_taken = 0;
-    import = (struct import){
-        .session = &session, .options = &options, .path = bytes_text("/"), .state = "copying"};
-    arena_init(&import.arena, session_mem());
-    import_live(&import, bytes_text("127.0.0.1:1"));
-    arena_release(&import.arena);
+    struct graft graft = {.import = &import, .path = bytes_text("/")};
+    import_init(&import, &zookeeper_source, &session, &options);
+    import.owner = &graft;
+    graft_from_servers(&graft, bytes_text("127.0.0.1:1"));
+    import_release(&import);
     options_release(&options);
     return 0;
 }

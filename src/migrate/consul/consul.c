@@ -13,6 +13,7 @@
 #include <synod_consul.pb-c.h>
 
 #define ROUNDS_MAX 5u
+#define CLIENTS_WAIT_MS 2000u                /* for clients that connect for each request */
 #define BATCH_BYTES_MAX ((size_t)256 * 1024) /* a larger value is written alone */
 /* The cluster's index is raised this far above the source's. The index of a prefix may be lower
  * than those of the source's other keys and its catalog, and the source may take more writes while
@@ -45,8 +46,12 @@ struct copy {
     struct keyspace *stored; /* the cluster's keys, each with a struct stored */
     struct keyspace *seen;   /* the highest index that each of the source's keys has had */
     struct evidence evidence;
-    struct arena entries; /* of the current read */
-    struct bytes missed;  /* a listed key that this round could not read; in `names` */
+    struct arena entries;  /* of the current read */
+    uint64_t source_index; /* X-Consul-Index of `names` */
+    uint64_t locked;       /* of the keys that were read */
+    uint64_t earlier_mark; /* keys with a higher index were written after the last run had ended */
+    uint64_t mark;         /* this run's */
+    struct bytes missed;   /* a listed key that this round could not read; in `names` */
     uint64_t compared;
     uint64_t same_index; /* keys with the same value and index on both sides */
     bool overtaken;      /* a key's index is at least as high at the source as in the cluster */
@@ -151,11 +156,11 @@ static void append(struct copy *c, const struct consul_entry *entry, bool gone)
 static void raise_index(struct copy *c)
 {
     Synod__V1__RaiseIndexRequest request = SYNOD__V1__RAISE_INDEX_REQUEST__INIT;
-    if (c->import->zxid > CONSUL_INDEX_MAX - INDEX_BUMP)
+    if (c->source_index > CONSUL_INDEX_MAX - INDEX_BUMP)
         import_fail(c->import, EXIT_CODE_FAILED,
                     "the source's index %" PRIu64 " is too high: Synod's indexes end at 2^52",
-                    c->import->zxid);
-    request.index = c->import->zxid + INDEX_BUMP;
+                    c->source_index);
+    request.index = c->source_index + INDEX_BUMP;
     call(c, &rpc_raise_index, &request.base);
 }
 
@@ -221,11 +226,11 @@ static void verify(struct copy *c)
 static void set_mark(struct copy *c, uint64_t source_index)
 {
     Synod__V1__RaiseIndexRequest request = SYNOD__V1__RAISE_INDEX_REQUEST__INIT;
-    c->import->mark = min_u64((c->index / RECORD_MARK_STEP + 1) * RECORD_MARK_STEP,
-                              CONSUL_INDEX_MAX - RECORD_MARK_STEP);
-    request.index = c->import->mark + (source_index < SOURCE_INDEX_MAX ? source_index : 0);
+    c->mark = min_u64((c->index / RECORD_MARK_STEP + 1) * RECORD_MARK_STEP,
+                      CONSUL_INDEX_MAX - RECORD_MARK_STEP);
+    request.index = c->mark + (source_index < SOURCE_INDEX_MAX ? source_index : 0);
     call(c, &rpc_raise_index, &request.base);
-    record_mark(c->import);
+    record_slot_write(c->import, FINISHED_CONSUL_LAST, c->mark);
 }
 
 /* Then the run that resumes can tell this run's keys from what clients write meanwhile. */
@@ -243,22 +248,35 @@ static void mark_after_failure(struct copy *c)
 
 /* --- Identifying the source ------------------------------------------------------------------- */
 
+/* Consul's keys do not show whether an import wrote them. So a finished import records a mark: an
+ * index above all imported keys, and below all later writes. The first mark holds for any prefix.
+ * The last run's holds for its own, and is missing if that run was killed. */
+static void load_marks(struct copy *c)
+{
+    struct record first = record_load(c->import);
+    struct record last = record_slot_read(c->import, FINISHED_CONSUL_LAST);
+    c->evidence.same_scope = last.own || first.own;
+    c->evidence.unsure = c->import->earlier.resumes && !last.own;
+    if (last.own)
+        c->earlier_mark = last.mark;
+    else if (!c->evidence.unsure)
+        c->earlier_mark = first.exists ? first.mark : UINT64_MAX;
+}
+
 /* The source's index when the last import finished, if that was of this prefix; or 0. */
 static uint64_t earlier_index(const struct copy *c)
 {
-    const struct import_earlier *earlier = &c->import->earlier;
-    uint64_t excess = c->raised_index - 1 - earlier->mark;
-    return earlier->own && !earlier->unmarked && c->raised_index > earlier->mark &&
-                   excess < SOURCE_INDEX_MAX
-               ? excess
-               : 0;
+    uint64_t excess = c->raised_index - 1 - c->earlier_mark;
+    bool marked =
+        c->evidence.same_scope && !c->evidence.unsure && c->raised_index > c->earlier_mark;
+    return marked && excess < SOURCE_INDEX_MAX ? excess : 0;
 }
 
 /* A key's index never decreases. After raise_index, this cluster's are far above the source's. */
 static void recognize(struct copy *c, const struct consul_entry *entry)
 {
     struct evidence evidence = {.is_target = c->import->recorded &&
-                                             entry->modify_index > c->import->zxid + INDEX_BUMP};
+                                             entry->modify_index > c->source_index + INDEX_BUMP};
     struct bytes seen;
     uint8_t index[sizeof(uint64_t)];
     if (entry->modify_index == 0)
@@ -275,7 +293,7 @@ static uint64_t list_again(struct copy *c, struct keyspace *names, struct eviden
 {
     struct row row;
     uint64_t index = source_list(&c->source, names);
-    evidence->is_target = index > c->import->zxid + INDEX_BUMP;
+    evidence->is_target = index > c->source_index + INDEX_BUMP;
     for (bool more = keyspace_at(c->names, 0, &row); more; more = keyspace_next(&row)) {
         evidence->held++;
         evidence->confirmed += keyspace_get(names, row.key, &(struct bytes){0});
@@ -314,7 +332,7 @@ static void copy_entry(struct copy *c, const struct consul_entry *entry)
     uint64_t index = 0;
     bool same = holds(c, entry->key, &wanted, &index);
     c->import->read++;
-    c->import->locked += entry->session.size > 0;
+    c->locked += entry->session.size > 0;
     if (same && index >= entry->modify_index)
         return;
     reserve(c, 2, 2 * entry->key.size + entry->value.size);
@@ -331,7 +349,7 @@ static void read_listed(struct copy *c,
     struct bytes keys[SOURCE_BATCH_MAX];
     struct consul_entry entries[SOURCE_BATCH_MAX];
     struct row row;
-    c->import->read = c->import->locked = 0;
+    c->import->read = c->locked = 0;
     c->missed = BYTES_EMPTY;
     for (uint64_t rank = 0; going(c) && keyspace_at(c->names, rank, &row);) {
         size_t count = 0;
@@ -359,7 +377,7 @@ static bool run_round(struct copy *c)
     read_listed(c, copy_entry);
     struct evidence evidence = {0};
     uint64_t index = list_again(c, names, &evidence);
-    bool still = index == import->zxid && keyspace_rows(names) == keyspace_rows(c->names);
+    bool still = index == c->source_index && keyspace_rows(names) == keyspace_rows(c->names);
     if (c->complete && c->source.filtered)
         import_fail(import, EXIT_CODE_FAILED,
                     "the source's keys became hidden during the import: check the source and the "
@@ -369,7 +387,7 @@ static bool run_round(struct copy *c)
         import_fail(import, EXIT_CODE_FAILED, UNREADABLE, QUOTED(c->missed));
     keyspace_free(c->names);
     c->names = names;
-    import->zxid = index;
+    c->source_index = index;
     if (evidence.confirmed < evidence.held) /* before the next round deletes keys */
         read_listed(c, recognize);
     return still;
@@ -422,7 +440,7 @@ static void check_entry(struct copy *c, const struct consul_entry *entry)
         return;
     }
     import->read++;
-    import->locked += entry->session.size > 0;
+    c->locked += entry->session.size > 0;
     c->bytes += entry->key.size + entry->value.size;
     if (entry->key.size + entry->value.size > c->largest_bytes) {
         c->largest_bytes = entry->key.size + entry->value.size;
@@ -435,9 +453,8 @@ static void check_entry(struct copy *c, const struct consul_entry *entry)
     c->lacks_keys |= index == 0;
     c->same_index += same && index == entry->modify_index;
     c->overtaken |= index != 0 && index <= entry->modify_index;
-    c->evidence.newer += !same && index > import->earlier.mark;
-    if (!same && index != 0 && index <= import->earlier.mark &&
-        entry->modify_index <= earlier_index(c))
+    c->evidence.newer += !same && index > c->earlier_mark;
+    if (!same && index != 0 && index <= c->earlier_mark && entry->modify_index <= earlier_index(c))
         evidence_contradict(&c->evidence, "has an older version of the key %.*s",
                             QUOTED(entry->key));
     if (!import->check.compares)
@@ -454,7 +471,7 @@ static void check_missed(struct copy *c)
 {
     struct keyspace *names = keyspace_new(session_mem());
     uint64_t index = source_list(&c->source, names);
-    if (index == c->import->zxid && keyspace_get(names, c->missed, &(struct bytes){0}))
+    if (index == c->source_index && keyspace_get(names, c->missed, &(struct bytes){0}))
         check_finding(c->import, FINDING_PROBLEM, "unreadable", UNREADABLE, QUOTED(c->missed));
     else if (c->import->check.compares)
         check_difference(c->import, c->missed, "changed at the source during the comparison");
@@ -472,8 +489,8 @@ static void check_existing(struct copy *c)
         struct stored stored;
         memcpy(&stored, row.value.data, sizeof stored);
         bool listed = keyspace_get(c->names, row.key, &(struct bytes){0});
-        bool newer = stored.modify_index > import->earlier.mark;
-        evidence->held += !newer || listed || import->earlier.unmarked;
+        bool newer = stored.modify_index > c->earlier_mark;
+        evidence->held += !newer || listed || evidence->unsure;
         evidence->confirmed += listed;
         evidence->newer += newer && !listed;
         if (!listed && import->check.compares) {
@@ -501,13 +518,13 @@ static void check_source(struct copy *c)
     struct evidence *evidence = &c->evidence;
     evidence->filled = keyspace_rows(c->stored) > 0;
     evidence->changed =
-        evidence->newer > 0 || (c->lacks_keys && !import->earlier.unmarked && c->index > 0 &&
-                                c->index - 1 - earlier_index(c) > import->earlier.mark);
+        evidence->newer > 0 || (c->lacks_keys && !evidence->unsure && c->index > 0 &&
+                                c->index - 1 - earlier_index(c) > c->earlier_mark);
     /* A prefix's index also falls when Consul forgets a deletion, but the store's does not. */
-    if (evidence->filled && import->zxid < earlier_index(c) &&
+    if (evidence->filled && c->source_index < earlier_index(c) &&
         source_last_index(&c->source) < earlier_index(c))
         evidence_contradict(evidence, "is at index %" PRIu64 ", but %" PRIu64 " was already copied",
-                            import->zxid, earlier_index(c));
+                            c->source_index, earlier_index(c));
     if (import->earlier.resumes && !options_bool(import->options, "replace") &&
         2 * evidence->confirmed < evidence->held)
         evidence_contradict(evidence, "lacks most of the keys that were copied");
@@ -553,13 +570,13 @@ static void check_access(struct copy *c)
                       "with `synod user token add`, and run `synod auth enable`");
 }
 
-static void check_locks(struct import *import)
+static void check_locks(const struct copy *c)
 {
-    if (import->locked > 0)
-        check_finding(import, FINDING_WARNING, "locks",
+    if (c->locked > 0)
+        check_finding(c->import, FINDING_WARNING, "locks",
                       "%" PRIu64 " key%s locked at the source. Sessions and locks are not copied: "
                       "stop the holders before clients use this cluster",
-                      import->locked, import->locked == 1 ? " is" : "s are");
+                      c->locked, c->locked == 1 ? " is" : "s are");
 }
 
 /* Reads every key once, and writes nothing. Returns whether the copy may begin. */
@@ -568,8 +585,8 @@ static bool check_all(struct copy *c)
     struct import *import = c->import;
     struct source *source = &c->source;
     check_target_login(import);
-    record_load(import);
-    import->zxid = source_list(source, c->names);
+    load_marks(c);
+    c->source_index = source_list(source, c->names);
     c->complete = !going(c) || source_shows_all(source);
     if (keyspace_rows(c->names) == 0 && import->check.problems == 0)
         import_fail(import, EXIT_CODE_NOTHING, "%s has no keys%s%.*s%s", source->name,
@@ -595,17 +612,16 @@ static bool check_all(struct copy *c)
     check_access(c);
     source_check_leftovers(source);
     if (import->check.only) /* an import reports the locks of its last round */
-        check_locks(import);
+        check_locks(c);
     check_source(c);
     return check_conclude(import);
 }
 
-static void run(struct copy *c)
+static void copy_all(struct copy *c)
 {
     struct import *import = c->import;
-    if (!check_all(c))
-        return;
-    record_before_write(import);
+    record_slot_erase(import, FINISHED_CONSUL_LAST); /* this run's keys will be above that mark */
+    record_begin(import);
     for (uint32_t round = 1; going(c) && !run_round(c); round++) {
         if (round == ROUNDS_MAX)
             import_fail(import, EXIT_CODE_FAILED,
@@ -617,25 +633,106 @@ static void run(struct copy *c)
     if (!going(c))
         mark_after_failure(c);
     verify(c);
-    set_mark(c, import->zxid);
+    set_mark(c, c->source_index);
     if (!going(c) && !import->superseded && !import->refused)
         fputs("The import is incomplete. To finish it, run it again.\n", stderr);
-    check_locks(import);
+    check_locks(c);
+    record_success(import, c->mark);
 }
 
-void import_consul(struct import *import, const char *url)
+/* --- The source's table ----------------------------------------------------------------------- */
+
+static enum exit_code run(struct import *import)
 {
     struct copy c = {.import = import};
-    if (!source_open(&c.source, import, url))
-        return;
+    import->owner = &c;
+    import->scope = bytes_text(options_string(import->options, "prefix"));
+    if (!source_open(&c.source, import, import->options->arguments[1]))
+        return import_finish(import);
     c.names = keyspace_new(session_mem());
     c.stored = keyspace_new(session_mem());
     c.seen = keyspace_new(session_mem());
     arena_init(&c.entries, session_mem());
-    run(&c);
+    if (check_all(&c))
+        copy_all(&c);
     arena_release(&c.entries);
     keyspace_free(c.stored);
     keyspace_free(c.seen);
     keyspace_free(c.names);
     source_release(&c.source);
+    return import_finish(import);
 }
+
+static enum exit_code check_usage(const struct options *options)
+{
+    static const char *const flags[] = {
+        "once",      "source-cacert", "source-cert", "source-key",        "replace",
+        "overwrite", "prefix",        "datacenter",  "source-token-file", "source-server-name",
+        NULL};
+    return import_check_flags(options, "Consul", flags);
+}
+
+static void report(const struct import *import, struct json *json)
+{
+    const struct copy *c = import->owner;
+    if (json != NULL) {
+        json_u64(json, "locked", c->locked);
+        json_u64(json, "source_index", c->source_index);
+    } else {
+        printf("%" PRIu64 " key%s read, %" PRIu64 " written, %" PRIu64
+               " deleted; source at index %" PRIu64,
+               import->read, import->read == 1 ? "" : "s", import->written, import->deleted,
+               c->source_index);
+    }
+}
+
+static void refuse_filled(struct import *import)
+{
+    check_finding(import, FINDING_PROBLEM, "not_empty",
+                  "this cluster already has Consul keys%s%s: add --replace to make them equal "
+                  "to the source's, which deletes those that the source lacks",
+                  import->scope.size > 0 ? " under the prefix" : "",
+                  import->earlier.finished ? ", and an import has finished" : "");
+}
+
+struct clients {
+    bool found;
+    uint64_t connections; /* that were ever opened */
+};
+
+static void take_clients(void *owner, const Synod__V1__ImportClientsResponse *response)
+{
+    struct clients *clients = owner;
+    clients->found |= response->consul_sessions + response->consul_connections > 0;
+    clients->connections += response->consul_connections_total;
+}
+
+static bool has_clients(struct import *import, struct check_name *ret_silent)
+{
+    const Synod__V1__ImportClientsRequest request = SYNOD__V1__IMPORT_CLIENTS_REQUEST__INIT;
+    struct clients before = {0};
+    struct clients after = {0};
+    *ret_silent = guard_ask_members(import->session, &request, take_clients, &before);
+    if (before.found)
+        return true;
+    uv_sleep(CLIENTS_WAIT_MS);
+    (void)guard_ask_members(import->session, &request, take_clients, &after);
+    return after.found || after.connections > before.connections;
+}
+
+const struct import_source consul_source = {
+    .word = "consul",
+    .arguments_max = 2,
+    .product = "Consul",
+    .entry_name = "key",
+    .scope_name = "prefix",
+    .check_usage = check_usage,
+    .run = run,
+    .report = report,
+    .refuse_filled = refuse_filled,
+    .has_clients = has_clients,
+    .unfinished_record = IMPORT_CONSUL_UNFINISHED,
+    .finished_slot = FINISHED_CONSUL_FIRST,
+    .same_cluster_code = EXIT_CODE_FAILED,
+    .advises_after_failure = true,
+};

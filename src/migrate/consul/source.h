@@ -3,7 +3,7 @@
 #ifndef SYNOD_MIGRATE_CONSUL_SOURCE_H
 #define SYNOD_MIGRATE_CONSUL_SOURCE_H
 
-#include "migrate/zookeeper/graft.h"
+#include "migrate/import.h"
 #include "net/http/client.h"
 #include "service/consul/command.h"
 

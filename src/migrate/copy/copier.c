@@ -25,6 +25,7 @@ void copier_init(struct copier *c, struct import *import, struct session *source
     copying_any_size(source);
     copying_any_size(import->session);
     import->session->synod->leaves_full = true;
+    import->owner = c;
     buffer_init(&c->changes, session_mem(), SIZE_MAX / 2);
     for (size_t i = 0; i < COUNT_OF(c->identity.witnesses); i++)
         buffer_init(&c->identity.witnesses[i].key, session_mem(), SIZE_MAX / 2);
@@ -128,8 +129,7 @@ const Mvccpb__KeyValue *copier_next(struct copier *c, struct pages *pages)
 
 void copier_seek(struct copier *c, int64_t revision)
 {
-    c->request.after = c->request.upto = revision;
-    c->import->zxid = (uint64_t)revision;
+    c->revision = c->request.after = c->request.upto = revision;
     c->bytes = 0;
     buffer_clear(&c->changes);
     arena_reset(&c->import->arena);

@@ -48,6 +48,8 @@ struct copier {
     const struct rpc_method *source_range; /* how to read keys at each side */
     const struct rpc_method *target_range;
     struct identity identity;
+    int64_t revision; /* that the target has reached, */
+    uint64_t leases;  /* and how many were copied, for progress reports */
 
     /* The target is receiving a move. Failed calls are then recorded instead of printed, because
      * the mover may try again. */

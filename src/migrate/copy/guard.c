@@ -1,8 +1,6 @@
 /* The rules that every copy obeys (guard.h), and their messages. */
 #include "migrate/copy/guard.h"
 
-#include "migrate/copy/record.h"
-
 #include <stdarg.h>
 #include <unistd.h>
 
@@ -12,15 +10,7 @@ const struct rpc_method rpc_import_clients = {
 #define OWN_SOURCE(sign)                                                                           \
     "the source is a member of this cluster" sign ": give the address of the old servers, and "    \
     "the new cluster's in --endpoints. If clients have already switched, do not import again"
-#define CONSUL_WAIT_MS 2000U /* for clients that connect for each request */
 #define OVERWRITE "To delete or overwrite it anyway, add --overwrite"
-
-static const char *entries(const struct import *import, uint64_t count)
-{
-    if (import->etcd || import->consul)
-        return count == 1 ? "key" : "keys";
-    return count == 1 ? "node" : "nodes";
-}
 
 void evidence_contradict(struct evidence *evidence, const char *format, ...)
 {
@@ -58,8 +48,7 @@ void guard_source(struct import *import, const struct evidence *evidence)
         return;
     import->refused = true;
     if (evidence->is_target)
-        import_fail(import, import->etcd ? EXIT_CODE_USAGE : EXIT_CODE_FAILED, "%s",
-                    own_source(import, evidence));
+        import_fail(import, import->source->same_cluster_code, "%s", own_source(import, evidence));
     else
         import_fail(import, EXIT_CODE_FAILED,
                     "the source %s, so it was restored or replaced. The copy was kept, and may "
@@ -94,70 +83,28 @@ guard_ask_members(struct session *session, const Synod__V1__ImportClientsRequest
     return silent;
 }
 
-struct use {
-    bool consul;
-    bool answered;
-    bool found;
-    uint64_t connections; /* that Consul's clients have ever opened */
-};
-
-static void take_use(void *owner, const Synod__V1__ImportClientsResponse *response)
-{
-    struct use *use = owner;
-    use->answered = true;
-    use->connections += response->consul_connections_total;
-    use->found |= use->consul ? response->consul_sessions + response->consul_connections > 0
-                              : response->has_zookeeper_clients;
-}
-
-/* Says in `text` why the data may be in use. Any member knows all ZooKeeper sessions. */
+/* Says in `text` why the data may be in use. */
 static bool is_in_use(struct import *import, struct text *text)
 {
-    const Synod__V1__ImportClientsRequest request = SYNOD__V1__IMPORT_CLIENTS_REQUEST__INIT;
-    const char *protocol = import->consul ? "Consul" : "ZooKeeper";
-    struct use use = {.consul = import->consul};
-    struct check_name silent = guard_ask_members(import->session, &request, take_use, &use);
-    if (import->consul && !use.found) {
-        uint64_t before = use.connections;
-        use.connections = 0;
-        uv_sleep(CONSUL_WAIT_MS);
-        (void)guard_ask_members(import->session, &request, take_use, &use);
-        use.found |= use.connections > before;
-    }
-    if (use.found)
-        text_print(text, "this cluster has %s clients or sessions", protocol);
-    else if (silent.text[0] != '\0' && (import->consul || !use.answered))
+    struct check_name silent = {""};
+    if (import->source->has_clients(import, &silent))
+        text_print(text, "this cluster has %s clients or sessions", import->source->product);
+    else if (silent.text[0] != '\0')
         text_print(text, "the member %s is unreachable, so it may have %s clients", silent.text,
-                   protocol);
+                   import->source->product);
     return text->size > 0;
 }
 
 /* --- Repeating an import ---------------------------------------------------------------------- */
 
-static void report_unfinished(struct import *import)
+void guard_unfinished(struct import *import, const char *more)
 {
     if (import->check.only && import->earlier.unfinished)
         check_finding(import, import->earlier.resumes ? FINDING_PROBLEM : FINDING_WARNING,
                       "unfinished",
                       "an import into this cluster is running, or was interrupted: let it finish, "
                       "or run it again%s",
-                      import->etcd ? ". Until then, the imported leases may not expire" : "");
-}
-
-static void refuse_filled(struct import *import)
-{
-    const char *after = import->earlier.finished ? ", and an import has finished" : "";
-    if (import->consul)
-        check_finding(
-            import, FINDING_PROBLEM, "not_empty",
-            "this cluster already has Consul keys%s%s: add --replace to make them equal "
-            "to the source's, which deletes those that the source lacks",
-            options_string(import->options, "prefix")[0] != '\0' ? " under the prefix" : "", after);
-    else
-        check_finding(import, FINDING_PROBLEM, "not_empty",
-                      "this cluster already has nodes at %s%s: add --check to compare them with "
-                      "the source's, or --replace to delete them first",
-                      (const char *)import->path.data, after);
+                      more);
 }
 
 struct changes {
@@ -171,9 +118,9 @@ static struct changes changes_of_clients(const struct import *import,
     if (evidence->newer > 0)
         (void)snprintf(changes.text, sizeof changes.text,
                        "clients%s have changed the data since the last import (%" PRIu64
-                       " newer %s)",
-                       import->earlier.unmarked ? " or the source" : "", evidence->newer,
-                       entries(import, evidence->newer));
+                       " newer %s%s)",
+                       evidence->unsure ? " or the source" : "", evidence->newer,
+                       import->source->entry_name, evidence->newer == 1 ? "" : "s");
     return changes;
 }
 
@@ -182,8 +129,8 @@ static void announce_loss(struct import *import, const struct evidence *evidence
 {
     if (why != NULL)
         check_finding(import, FINDING_WARNING, "source_replaced",
-                      "the source %s. The earlier copy of %" PRIu64 " %s will be replaced", why,
-                      evidence->held, entries(import, evidence->held));
+                      "the source %s. The earlier copy of %" PRIu64 " %s%s will be replaced", why,
+                      evidence->held, import->source->entry_name, evidence->held == 1 ? "" : "s");
     if (evidence->changed)
         check_finding(import, FINDING_WARNING, "newer_data",
                       "%s. This run deletes or overwrites what is newer",
@@ -210,7 +157,7 @@ static void check_loss(struct import *import, const struct evidence *evidence)
         check_finding(import, FINDING_PROBLEM, "in_use",
                       "%s, and %s. If clients have switched over, do not import again. " OVERWRITE,
                       changes_of_clients(import, evidence).text, reason);
-    else if (guarded && evidence->filled && !import->earlier.unmarked &&
+    else if (guarded && evidence->filled && !evidence->unsure &&
              !options_bool(import->options, "replace"))
         check_finding(import, FINDING_PROBLEM, "newer_data", "%s. To undo that, add --replace",
                       changes_of_clients(import, evidence).text);
@@ -220,11 +167,11 @@ static void check_loss(struct import *import, const struct evidence *evidence)
 
 void guard_start(struct import *import, const struct evidence *evidence)
 {
-    bool repeats = import->earlier.own ||
+    bool repeats = evidence->same_scope ||
                    (evidence->filled && (import->earlier.finished || import->earlier.unfinished));
     if (import->code != EXIT_CODE_OK)
         return;
-    report_unfinished(import);
+    guard_unfinished(import, "");
     if (evidence->is_target)
         check_finding(import, FINDING_PROBLEM, "same_cluster", "%s", own_source(import, evidence));
     else if (import->check.only && repeats && why_replaced(evidence) != NULL)
@@ -233,21 +180,7 @@ void guard_start(struct import *import, const struct evidence *evidence)
             "the source %s, so it was restored or replaced: check where its address leads",
             why_replaced(evidence));
     else if (!import->check.only && evidence->filled && !import->replaces)
-        refuse_filled(import);
+        import->source->refuse_filled(import);
     else if (!import->check.only && repeats)
         check_loss(import, evidence);
-}
-
-/* A run holds every lease until its switch, and then ends those that the source lacks. While it
- * follows, clients can grant more. */
-void guard_leases(struct import *import)
-{
-    report_unfinished(import);
-    if (!import->check.only && !options_bool(import->options, "resume") &&
-        import->earlier.finished && !import->earlier.unfinished &&
-        (!options_bool(import->options, "once") || record_finds_leases(import)))
-        check_finding(
-            import, FINDING_PROBLEM, "finished",
-            "an import into this cluster has already finished, and another would "
-            "change the TTLs of its leases. If no client uses this cluster yet, add --resume");
 }

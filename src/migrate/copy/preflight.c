@@ -1,16 +1,13 @@
-/* Measures the source's keys, looks for etcd's v2 keys, and compares both sides (preflight.h). */
+/* Measures the source's keys, and compares both sides (preflight.h). */
 #include "migrate/copy/preflight.h"
 
 #include "compress/compress.h"
-#include "net/http/client.h"
 
 #include <stdlib.h>
 
 #define KEY_BYTES_MIN 56u  /* that the store uses for a key, besides its name and value */
 #define FIELD_BYTES_MIN 2u /* a tag and a length, in a request */
 #define REVISION_SLOTS 65536u
-#define V2_TIMEOUT_MS 2000u
-#define V2_PREVIEW_BYTES 4096u
 
 /* --- Sizes ------------------------------------------------------------------------------------ */
 
@@ -99,41 +96,6 @@ void preflight_sizes(struct copier *c, int64_t revision)
         check_history(c, space);
     check_fits(c->import, sizes.stored, sizes.request, buffer_bytes(&sizes.key));
     buffer_release(&sizes.key);
-}
-
-/* --- What stays behind ------------------------------------------------------------------------ */
-
-/* Returns whether the endpoint has answered. Without --enable-v2, it answers with 404. */
-static bool check_v2_at(struct copier *c, const struct grpc_endpoint *endpoint)
-{
-    static const char children[] = "\"nodes\":[{";
-    struct http_client client = {.net = &c->source->client.net,
-                                 .address = endpoint->url,
-                                 .options = {.body_max = V2_PREVIEW_BYTES, .preview = true}};
-    if (client.address.tls && (client.tls = grpc_client_tls(c->source->client.grpc)) == NULL)
-        return false;
-    const struct http_client_request request = {.method = bytes_text("GET"),
-                                                .target = bytes_text("/v2/keys/")};
-    const struct http_reply *reply = http_client_fetch(&client, &request, V2_TIMEOUT_MS);
-    bool answered = reply->outcome == HTTP_OUTCOME_OK;
-    bool found = answered && reply->status == 200 && reply->body.size > 0 &&
-                 memmem(reply->body.data, reply->body.size, children, strlen(children)) != NULL;
-    if (found || (answered && reply->status == 401))
-        check_finding(c->import, FINDING_WARNING, "stays_behind",
-                      "the source %s keys of etcd's v2 API, which are not copied and which Synod "
-                      "does not serve: move their clients to the v3 API, or keep etcd for them",
-                      found ? "has" : "may have");
-    http_client_release(&client);
-    return answered;
-}
-
-void preflight_data(struct copier *c, int64_t revision)
-{
-    preflight_sizes(c, revision);
-    for (size_t i = 0; i < c->source->endpoints_count && copier_good(c); i++) {
-        if (check_v2_at(c, &c->source->endpoints[i]))
-            break;
-    }
 }
 
 /* --- Comparing -------------------------------------------------------------------------------- */

@@ -1,4 +1,4 @@
-/* The checks before keys are copied from a source that speaks etcd's API, and the comparison of
+/* The checks before keys are copied by the copier, and the comparison of
  * --check. The plain import, the live import and `synod shard split` share them. They only read,
  * and report through check.h. */
 #ifndef SYNOD_MIGRATE_COPY_PREFLIGHT_H
@@ -17,10 +17,7 @@ enum copy_kind {
 void preflight_access(struct copier *c, enum copy_kind kind);
 
 /* preflight.c */
-/* Whether the keys that were written after the target's `revision` fit, and what stays behind. It
- * reads all keys. */
-void preflight_data(struct copier *c, int64_t revision);
-/* Only the first part of that. */
+/* Whether the keys that were written after the target's `revision` fit. It reads all keys. */
 void preflight_sizes(struct copier *c, int64_t revision);
 /* For --check: compares the current keys of both sides. */
 void preflight_compare(struct copier *c);

@@ -1,6 +1,8 @@
 /* Reports the progress and the first failure of an import or a move. */
 #include "migrate/copy/progress.h"
 
+#include "migrate/import.h"
+
 #include <signal.h>
 #include <stdarg.h>
 
@@ -70,7 +72,7 @@ void import_explain(const struct import *import, const struct rpc_method *method
     const struct session *session = import->session;
     if (code == EXIT_CODE_UNREACHABLE && import->recorded) {
         session_print_error(session, &session->rpc.status);
-        if (!import->consul) /* that one gives this advice after any failure */
+        if (!import->source->advises_after_failure)
             fputs("The import is unfinished. Once the cluster serves, run it again.\n", stderr);
     } else {
         session_explain(session, method, code);
@@ -93,30 +95,14 @@ void import_report(struct import *import, const char *state, const char *more)
         json_u64(&json, "read", import->read);
         json_u64(&json, "written", import->written);
         json_u64(&json, "deleted", import->deleted);
-        if (import->consul) {
-            json_u64(&json, "locked", import->locked);
-            json_u64(&json, "source_index", import->zxid);
-        } else {
-            json_u64(&json, import->etcd ? "leases" : "sessions", import->sessions_written);
-            json_u64(&json, import->etcd ? "revision" : "source_zxid", import->zxid);
-        }
+        import->source->report(import, &json);
         if (import->switched)
             json_u64(&json, "pause_ms", import->pause_ms);
         json_end(&json);
-    } else if (import->etcd || import->consul) {
-        printf("%-9s  %" PRIu64 " key%s read, %" PRIu64 " written, %" PRIu64 " deleted; %s %" PRIu64
-               "\n%s",
-               state, import->read, import->read == 1 ? "" : "s", import->written, import->deleted,
-               import->etcd ? "at revision" : "source at index", import->zxid, more);
-    } else if (strcmp(state, "checking") == 0) {
-        printf("%-9s  %" PRIu64 " node%s read\n", state, import->read,
-               import->read == 1 ? "" : "s");
     } else {
-        printf("%-9s  %" PRIu64 " node%s written, %" PRIu64 " deleted, %" PRIu64
-               " session%s; source at zxid 0x%" PRIx64 "\n%s",
-               state, import->written, import->written == 1 ? "" : "s", import->deleted,
-               import->sessions_written, import->sessions_written == 1 ? "" : "s", import->zxid,
-               more);
+        printf("%-9s  ", state);
+        import->source->report(import, NULL);
+        printf("\n%s", more);
     }
     fflush(stdout);
 }
@@ -134,22 +120,36 @@ static void on_tick(void *owner)
                  strcmp(import->state, "comparing") == 0;
     if (works && !import->check.compares && uv_hrtime() - import->reported_ns > 2 * SECOND &&
         synod_outage_ms(import->session->synod, NULL) == 0 &&
-        (import->source == NULL || synod_outage_ms(import->source->synod, NULL) == 0))
+        (import->source_session == NULL ||
+         synod_outage_ms(import->source_session->synod, NULL) == 0))
         import_report(import, import->state, "");
 }
 
 static void set_ticks(struct import *import, void (*function)(void *owner))
 {
-    struct session *sides[] = {import->session, import->source};
+    struct session *sides[] = {import->session, import->source_session};
     for (size_t i = 0; i < COUNT_OF(sides) && sides[i] != NULL; i++) {
         sides[i]->client.on_tick = function;
         sides[i]->client.owner = import;
     }
 }
 
+void import_init(struct import *import, const struct import_source *source, struct session *target,
+                 const struct options *options)
+{
+    *import = (struct import){.source = source,
+                              .session = target,
+                              .options = options,
+                              .state = "copying",
+                              .reported_ns = uv_hrtime()};
+    import->etcd = source == &etcd_source, import->consul = source == &consul_source;
+    arena_init(&import->arena, session_mem());
+    set_ticks(import, on_tick);
+}
+
 void import_tick(struct import *import, struct session *source)
 {
-    import->source = source;
+    import->source_session = source;
     set_ticks(import, on_tick);
 }
 

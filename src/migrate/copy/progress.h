@@ -4,10 +4,6 @@
 
 #include "session/session.h"
 
-#include <synod_tree.pb-c.h>
-
-#define IMPORT_BATCH_MAX 500u
-
 /* See check.h. */
 struct import_check {
     bool only;     /* --check */
@@ -26,51 +22,40 @@ struct import_earlier {
     bool finished;
     bool unfinished;
     bool resumes; /* the unfinished one is of this path or prefix */
-
-    /* Only for Consul. */
-    uint64_t mark; /* keys with a higher index were written after the last run had ended */
-    bool own;      /* that run was of this prefix */
-    bool unmarked; /* it was killed, so any key may be its own or a client's; `mark` is 0 */
 };
 
 struct import {
-    struct session *session;
-    struct session *source; /* if it speaks etcd's API */
+    const struct import_source *source; /* import.h */
+    void *owner;                        /* the source's own state */
+    struct session *session;            /* with the target */
+    struct session *source_session;     /* if the copier reads the source */
     const struct options *options;
+    struct bytes scope;  /* the path or prefix that is copied; empty: everything */
     enum exit_code code; /* of the first failure; nothing is written after it */
-    bool etcd;           /* the source is etcd: `zxid` is a revision, sessions are leases */
-    bool consul;         /* the source is Consul: `zxid` is its index */
-    char failure[512];   /* the message for `code`, if it is known */
-    bool refused;        /* by guard_source: another run would fail too */
+    bool etcd, consul;
+    char failure[512]; /* the message for `code`, if it is known */
+    bool refused;      /* by guard_source: another run would fail too */
     struct import_check check;
     struct import_earlier earlier;
     bool replaces;   /* existing data may be replaced */
-    uint64_t mark;   /* Consul: for the record of this import */
-    bool recorded;   /* record_before_write has run */
+    bool recorded;   /* the run has begun to write, with its record */
     bool unrecorded; /* the target cannot keep a record */
     int64_t record;  /* the ID of its lease; 0: it has none */
     bool superseded; /* that lease is gone */
     bool expiring;   /* imported leases may expire, after which no other run can resume */
-    struct bytes path;
-    struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
-    uint64_t zxid;    /* the source's, as far as it is known */
-    uint64_t read;    /* keys, in the last pass over all */
+    uint64_t read;   /* entries, in the last pass over all */
     uint64_t written;
     uint64_t deleted;
-    uint64_t locked; /* of the keys that were read */
-    uint64_t sessions_written;
     bool switched;        /* a live move is complete, */
     uint64_t pause_ms;    /* and writes had to wait this long */
     const char *state;    /* that was reported last, */
     uint64_t reported_ns; /* and when */
-
-    struct arena arena; /* holds the request that is being built: */
-    Synod__V1__TreeNode *nodes[IMPORT_BATCH_MAX];
-    Synod__V1__TreeSession *sessions[IMPORT_BATCH_MAX];
-    size_t nodes_count;
-    size_t sessions_count;
+    struct arena arena;   /* holds the request that is being built */
 };
 
+/* Until import_release, the last report is also repeated during a slow call to the target. */
+void import_init(struct import *import, const struct import_source *source, struct session *target,
+                 const struct options *options);
 /* Records and prints the first failure. */
 void import_fail(struct import *import, enum exit_code code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -91,8 +76,7 @@ void import_explain(const struct import *import, const struct rpc_method *method
 void import_report(struct import *import, const char *state, const char *more);
 /* Repeats the report if the last one is a second old. */
 void import_progress(struct import *import);
-/* Until import_release, also repeats it during a slow call to the target, or to `source`. That may
- * be NULL. */
+/* Also repeats it during a slow call to the source. */
 void import_tick(struct import *import, struct session *source);
 void import_release(struct import *import);
 

@@ -2,43 +2,22 @@
  * and encodes a hash of its path or prefix. So finishing one subtree does not hide that another is
  * incomplete.
  *
- * A finished import leaves a lease of over 100 years. Consul's keys do not show whether the import
- * wrote them, so there the TTL encodes a mark: an index above all imported keys, and below all
- * later writes. One lease has the first mark, which holds for any prefix. Another has the last
- * run's, with a hash of its prefix. */
+ * A finished import leaves a lease of over 100 years, whose TTL encodes a mark and such a hash. */
 #include "migrate/copy/record.h"
-
-#include "migrate/copy/check.h"
 
 #define MARK_HASHES 4096U
 #define SCOPE_HASHES (UINT64_C(1) << 30)
-#define LAST_MARK import_lease(IMPORT_FINISHED, FINISHED_CONSUL_LAST)
 #define TRIES 5
-
-static enum import_record unfinished(const struct import *import)
-{
-    return import->etcd     ? IMPORT_ETCD_UNFINISHED
-           : import->consul ? IMPORT_CONSUL_UNFINISHED
-                            : IMPORT_ZOOKEEPER_UNFINISHED;
-}
-
-/* Empty if the import copies everything. */
-static struct bytes scope_of(const struct import *import)
-{
-    if (import->consul)
-        return bytes_text(options_string(import->options, "prefix"));
-    return import->etcd || import->path.size == 1 ? BYTES_EMPTY : import->path;
-}
 
 static int64_t scope_ttl(const struct import *import)
 {
-    return LEASE_TTL_MAX - (int64_t)(hash_bytes(0, scope_of(import)) % SCOPE_HASHES);
+    return LEASE_TTL_MAX - (int64_t)(hash_bytes(0, import->scope) % SCOPE_HASHES);
 }
 
 /* --- Calls ----------------------------------------------------------------------------------- */
 
 /* Returns whether the call has succeeded. A cluster refuses lease calls while all its keys move,
- * but still takes znodes and Consul's keys, so that does not fail the import. */
+ * but still takes the data of other services, so that does not fail the import. */
 static bool settle(struct import *import, const struct rpc_method *method, enum exit_code code)
 {
     const struct grpc_status *status = &import->session->rpc.status;
@@ -129,56 +108,44 @@ bool record_finds_leases(struct import *import)
     return found;
 }
 
-static int64_t finished_lease(const struct import *import)
-{
-    return import_lease(IMPORT_FINISHED, import->etcd     ? FINISHED_ETCD
-                                         : import->consul ? FINISHED_CONSUL_FIRST
-                                                          : FINISHED_ZOOKEEPER);
-}
-
 static int64_t mark_ttl(const struct import *import, uint64_t mark)
 {
     return LEASE_TTL_MAX - (int64_t)(mark / RECORD_MARK_STEP * MARK_HASHES +
-                                     hash_bytes(0, scope_of(import)) % MARK_HASHES);
+                                     hash_bytes(0, import->scope) % MARK_HASHES);
 }
 
-static uint64_t mark_of(int64_t ttl)
+struct record record_slot_read(struct import *import, uint32_t slot)
 {
-    return (uint64_t)(LEASE_TTL_MAX - ttl) / MARK_HASHES * RECORD_MARK_STEP;
+    int64_t ttl = granted_ttl(import, import_lease(IMPORT_FINISHED, slot));
+    uint64_t mark = (uint64_t)(LEASE_TTL_MAX - ttl) / MARK_HASHES * RECORD_MARK_STEP;
+    return (struct record){ttl > 0, ttl > 0 && ttl == mark_ttl(import, mark), mark};
 }
 
-static bool is_own_mark(const struct import *import, int64_t ttl)
+void record_slot_erase(struct import *import, uint32_t slot)
 {
-    return ttl > 0 && ttl == mark_ttl(import, mark_of(ttl));
+    import->recorded = true;
+    lease_revoke(import, import_lease(IMPORT_FINISHED, slot));
 }
 
-static void load_mark(struct import *import, int64_t first)
+void record_slot_write(struct import *import, uint32_t slot, uint64_t mark)
 {
-    struct import_earlier *earlier = &import->earlier;
-    int64_t last = granted_ttl(import, LAST_MARK);
-    earlier->own = is_own_mark(import, last) || is_own_mark(import, first);
-    earlier->unmarked = earlier->resumes && !is_own_mark(import, last);
-    earlier->mark = is_own_mark(import, last) ? mark_of(last)
-                    : earlier->unmarked       ? 0
-                    : first > 0               ? mark_of(first)
-                                              : UINT64_MAX;
+    record_slot_erase(import, slot);
+    (void)lease_grant(import, import_lease(IMPORT_FINISHED, slot), mark_ttl(import, mark));
 }
 
-void record_load(struct import *import)
+struct record record_load(struct import *import)
 {
     struct import_earlier *earlier = &import->earlier;
     for (uint32_t slot = 0; !earlier->resumes && slot < IMPORT_SLOTS; slot++) {
-        int64_t ttl = granted_ttl(import, import_lease(unfinished(import), slot));
+        int64_t ttl = granted_ttl(import, import_lease(import->source->unfinished_record, slot));
         earlier->unfinished |= ttl > 0;
         earlier->resumes = ttl == scope_ttl(import);
     }
-    int64_t first = granted_ttl(import, finished_lease(import));
-    earlier->finished = first > 0;
-    if (import->consul)
-        load_mark(import, first);
-    import->replaces =
-        !import->etcd && (earlier->resumes || options_bool(import->options, "replace") ||
-                          options_bool(import->options, "overwrite"));
+    struct record finished = record_slot_read(import, import->source->finished_slot);
+    earlier->finished = finished.exists;
+    import->replaces = earlier->resumes || options_bool(import->options, "replace") ||
+                       options_bool(import->options, "overwrite");
+    return finished;
 }
 
 void record_check_none(struct import *import)
@@ -216,13 +183,11 @@ void record_put_back(struct import *import, const struct record_leases *leases)
     import->code = code;
 }
 
-static void record_begin(struct import *import)
+void record_begin(struct import *import)
 {
     import->recorded = true;
-    if (import->consul) /* this run's keys will be above it */
-        lease_revoke(import, LAST_MARK);
     for (uint32_t slot = 0; going(import) && slot < IMPORT_SLOTS; slot++) {
-        int64_t id = import_lease(unfinished(import), slot);
+        int64_t id = import_lease(import->source->unfinished_record, slot);
         if (lease_grant(import, id, scope_ttl(import)) ||
             granted_ttl(import, id) == scope_ttl(import)) {
             import->record = id;
@@ -238,10 +203,8 @@ static void record_begin(struct import *import)
 
 void record_before_write(struct import *import)
 {
-    if (!import->recorded) {
-        record_begin(import);
-    } else if (import->record != 0 && granted_ttl(import, import->record) != scope_ttl(import) &&
-               going(import)) {
+    if (import->record != 0 && granted_ttl(import, import->record) != scope_ttl(import) &&
+        going(import)) {
         import->superseded = true;
         import_fail(import, EXIT_CODE_FAILED,
                     "another run has finished this import, or it was dismissed. This run stops, "
@@ -249,31 +212,23 @@ void record_before_write(struct import *import)
     }
 }
 
-static void replace(struct import *import, int64_t id)
+void record_success(struct import *import, uint64_t mark)
 {
-    lease_revoke(import, id);
-    (void)lease_grant(import, id, mark_ttl(import, import->mark));
-}
-
-void record_mark(struct import *import)
-{
-    replace(import, LAST_MARK);
+    if (import->recorded && (!import->earlier.finished || import->scope.size == 0))
+        record_slot_write(import, import->source->finished_slot, mark);
 }
 
 void record_finish(struct import *import)
 {
-    /* An import from etcd that has copied nothing leaves a cluster that can still take any. */
-    if (import->etcd ? import->zxid > 1 : !import->earlier.finished || scope_of(import).size == 0)
-        replace(import, finished_lease(import));
     for (uint32_t slot = 0; slot < IMPORT_SLOTS; slot++) {
-        int64_t id = import_lease(unfinished(import), slot);
+        int64_t id = import_lease(import->source->unfinished_record, slot);
         int64_t ttl = granted_ttl(import, id);
-        if (ttl == scope_ttl(import) || (ttl > 0 && scope_of(import).size == 0))
+        if (ttl == scope_ttl(import) || (ttl > 0 && import->scope.size == 0))
             lease_revoke(import, id);
         else if (ttl > 0)
             fprintf(stderr,
                     "synod import: warning: an import of another %s is unfinished: run it again, "
                     "or dismiss it with `synod lease revoke %" PRIx64 "`\n",
-                    import->consul ? "prefix" : "path", (uint64_t)id);
+                    import->source->scope_name, (uint64_t)id);
     }
 }

@@ -3,10 +3,16 @@
 #ifndef SYNOD_MIGRATE_COPY_RECORD_H
 #define SYNOD_MIGRATE_COPY_RECORD_H
 
-#include "migrate/copy/progress.h"
-#include "store/import_leases.h"
+#include "migrate/import.h"
 
-#define RECORD_MARK_STEP (UINT64_C(1) << 32) /* import->mark is a multiple of this */
+#define RECORD_MARK_STEP (UINT64_C(1) << 32) /* a mark is a multiple of this */
+
+/* What a finished import has left in a slot of IMPORT_FINISHED. */
+struct record {
+    bool exists;
+    bool own;      /* that import had this one's scope */
+    uint64_t mark; /* a number of the source's choice */
+};
 
 struct record_leases {
     int64_t ids[IMPORT_SLOTS];
@@ -14,8 +20,11 @@ struct record_leases {
     size_t count;
 };
 
-/* Sets import->earlier and import->replaces. */
-void record_load(struct import *import);
+/* Sets import->earlier and import->replaces. Returns the record in the source's `finished_slot`. */
+struct record record_load(struct import *import);
+struct record record_slot_read(struct import *import, uint32_t slot);
+void record_slot_write(struct import *import, uint32_t slot, uint64_t mark);
+void record_slot_erase(struct import *import, uint32_t slot);
 /* Does the target have leases besides the records? */
 bool record_finds_leases(struct import *import);
 /* A move's target must have no lease at all, and lease lists omit the reserved ones. The first
@@ -25,12 +34,15 @@ void record_check_none(struct import *import);
 void record_lift(struct import *import, struct record_leases *leases);
 /* If the target has not begun to receive. It also works after a failure. */
 void record_put_back(struct import *import, const struct record_leases *leases);
-/* The first call, after the checks, creates the record. Later ones fail the import if that is gone,
- * so that a forgotten run does not overwrite what clients have written since the switch. */
+/* Creates the record of an unfinished import. Call it after the checks. */
+void record_begin(struct import *import);
+/* Fails the import if that record is gone, so that a forgotten run does not overwrite what clients
+ * have written since the switch. */
 void record_before_write(struct import *import);
-/* Records import->mark, at the end of a run from Consul. */
-void record_mark(struct import *import);
-/* Call it after the last write, and after the comparison. */
+/* After the last write and the comparison: fills the source's `finished_slot`, unless an earlier
+ * import has, and this one has copied only a part. */
+void record_success(struct import *import, uint64_t mark);
+/* Removes the record of this unfinished import. */
 void record_finish(struct import *import);
 
 #endif

@@ -1,13 +1,16 @@
 /* synod import ENDPOINTS: the keys of an etcd as they are at one revision, then every revision
  * after it (copier.h). Leases are held until the switch, because an expiry would make a revision.
  */
+#include "migrate/etcd/etcd.h"
 #include "migrate/copy/guard.h"
 #include "migrate/copy/preflight.h"
 #include "migrate/copy/record.h"
-#include "migrate/zookeeper/graft.h"
+#include "net/http/client.h"
 #include "service/kv/command.h"
 
 #define QUIET_MS 500u /* for at least so long the source must see no put at the switch */
+#define V2_TIMEOUT_MS 2000u
+#define V2_PREVIEW_BYTES 4096u
 
 /* --- Following ------------------------------------------------------------------------------- */
 
@@ -64,7 +67,7 @@ static int64_t ttl_of(struct copier *c, int64_t id)
     const Etcdserverpb__LeaseTimeToLiveResponse *lease =
         copier_ask(c, c->source, &rpc_lease_time_to_live, &request.base);
     bool lives = lease != NULL && lease->grantedttl > 0;
-    c->import->sessions_written += lives;
+    c->leases += lives;
     return lives ? lease->grantedttl : 1;
 }
 
@@ -127,24 +130,75 @@ static void switch_over(struct copier *c)
     record_before_write(import); /* the cluster may have been emptied while this run waited */
 }
 
+/* --- Checks ----------------------------------------------------------------------------------- */
+
+/* Returns whether the endpoint has answered. Without --enable-v2, it answers with 404. */
+static bool check_v2_at(struct copier *c, const struct grpc_endpoint *endpoint)
+{
+    static const char children[] = "\"nodes\":[{";
+    struct http_client client = {.net = &c->source->client.net,
+                                 .address = endpoint->url,
+                                 .options = {.body_max = V2_PREVIEW_BYTES, .preview = true}};
+    if (client.address.tls && (client.tls = grpc_client_tls(c->source->client.grpc)) == NULL)
+        return false;
+    const struct http_client_request request = {.method = bytes_text("GET"),
+                                                .target = bytes_text("/v2/keys/")};
+    const struct http_reply *reply = http_client_fetch(&client, &request, V2_TIMEOUT_MS);
+    bool answered = reply->outcome == HTTP_OUTCOME_OK;
+    bool found = answered && reply->status == 200 && reply->body.size > 0 &&
+                 memmem(reply->body.data, reply->body.size, children, strlen(children)) != NULL;
+    if (found || (answered && reply->status == 401))
+        check_finding(c->import, FINDING_WARNING, "stays_behind",
+                      "the source %s keys of etcd's v2 API, which are not copied and which Synod "
+                      "does not serve: move their clients to the v3 API, or keep etcd for them",
+                      found ? "has" : "may have");
+    http_client_release(&client);
+    return answered;
+}
+
+void etcd_check_data(struct copier *c, int64_t revision)
+{
+    preflight_sizes(c, revision);
+    for (size_t i = 0; i < c->source->endpoints_count && copier_good(c); i++) {
+        if (check_v2_at(c, &c->source->endpoints[i]))
+            break;
+    }
+}
+
+/* A run holds every lease until its switch, and then ends those that the source lacks. While it
+ * follows, clients can grant more. The comparison already protects the keys. */
+static void check_repeat(struct import *import)
+{
+    guard_unfinished(import, ". Until then, the imported leases may not expire");
+    if (!import->check.only && !options_bool(import->options, "resume") &&
+        import->earlier.finished && !import->earlier.unfinished &&
+        (!options_bool(import->options, "once") || record_finds_leases(import)))
+        check_finding(
+            import, FINDING_PROBLEM, "finished",
+            "an import into this cluster has already finished, and another would "
+            "change the TTLs of its leases. If no client uses this cluster yet, add --resume");
+}
+
 /* Returns whether the copy may begin. */
 static bool check_first(struct copier *c)
 {
     preflight_access(c, COPY_PLAIN);
-    preflight_data(c, c->request.upto);
+    etcd_check_data(c, c->request.upto);
     if (c->import->check.only && c->request.upto > 1)
         preflight_compare(c);
-    record_load(c->import);
-    guard_leases(c->import);
+    (void)record_load(c->import);
+    check_repeat(c->import);
     return check_conclude(c->import);
 }
+
+/* --- The source's table ----------------------------------------------------------------------- */
 
 static void copy_and_switch(struct copier *c)
 {
     struct import *import = c->import;
     if (c->request.upto > 1)
         copier_compare(c);
-    record_before_write(import);
+    record_begin(import);
     grant_leases(c, import->session, true);
     if (c->request.upto == 1)
         copier_first_copy(c);
@@ -154,15 +208,19 @@ static void copy_and_switch(struct copier *c)
         follow(c, INT64_MAX);
     }
     switch_over(c);
+    if (c->revision > 1) /* otherwise the cluster is as new, and can still take any import */
+        record_success(import, 0);
 }
 
-void import_etcd(struct import *import)
+static enum exit_code run(struct import *import)
 {
     struct session source;
     struct copier c;
+    if (options_bool(import->options, "live") || options_bool(import->options, "abort"))
+        return shard_import_live(import->session, import->options);
     import->code = copying_open(&source, import->options, "source", "import: the source");
     if (import->code != EXIT_CODE_OK)
-        return;
+        return import_finish(import);
     copier_init(&c, import, &source, "");
     import_tick(import, &source);
     check_target_login(import);
@@ -177,6 +235,44 @@ void import_etcd(struct import *import)
     if (check_first(&c))
         copy_and_switch(&c);
     copier_release(&c);
-    import->source = NULL;
+    import->source_session = NULL;
     session_release(&source);
+    return import_finish(import);
 }
+
+static enum exit_code check_usage(const struct options *options)
+{
+    static const char *const flags[] = {
+        "once",   "source-cacert", "source-cert", "source-key", "source-user", "source-password",
+        "resume", "live",          "abort",       NULL};
+    if (options_given(options, "replace"))
+        return usage_error(options,
+                           "--replace applies only to ZooKeeper and Consul: revisions cannot "
+                           "decrease, so import into a new cluster");
+    return import_check_flags(options, "etcd", flags);
+}
+
+static void report(const struct import *import, struct json *json)
+{
+    const struct copier *c = import->owner;
+    if (json != NULL) {
+        json_u64(json, "leases", c->leases);
+        json_i64(json, "revision", c->revision);
+    } else {
+        printf("%" PRIu64 " key%s read, %" PRIu64 " written, %" PRIu64
+               " deleted; at revision %" PRId64,
+               import->read, import->read == 1 ? "" : "s", import->written, import->deleted,
+               c->revision);
+    }
+}
+
+/* Revisions cannot decrease, so this source replaces nothing, and does not use guard_start. */
+const struct import_source etcd_source = {
+    .arguments_max = 1,
+    .check_usage = check_usage,
+    .run = run,
+    .report = report,
+    .unfinished_record = IMPORT_ETCD_UNFINISHED,
+    .finished_slot = FINISHED_ETCD,
+    .same_cluster_code = EXIT_CODE_USAGE,
+};

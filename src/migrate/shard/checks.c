@@ -2,6 +2,7 @@
  * users, and that the target is unused. These are reads, so a refused move changes nothing. */
 #include "migrate/copy/preflight.h"
 #include "migrate/copy/record.h"
+#include "migrate/etcd/etcd.h"
 #include "migrate/shard/mover.h"
 
 #define PROBE_MS 1000U /* for each endpoint; one that stays silent is not checked */
@@ -141,7 +142,7 @@ void mover_check_target(struct mover *m)
         preflight_access(&m->copier, whole ? COPY_LIVE : COPY_SPLIT);
     /* An earlier run may have left the source read-only, so a rerun does not read all keys. */
     if (whole && (!begun || m->import.check.only))
-        preflight_data(&m->copier, begun ? revision : 0);
+        etcd_check_data(&m->copier, begun ? revision : 0);
     if (whole && m->import.check.only && (revision > 1 || switched))
         preflight_compare(&m->copier);
     if (!whole && !m->approved && !switched)

@@ -141,7 +141,7 @@ static size_t write_difference(struct mover *m, struct arena *arena,
         differing++;
     }
     (void)copier_ask(&m->copier, m->target, &rpc_set_leases, &request.base);
-    m->import.sessions_written = wanted->n_ids;
+    m->copier.leases = wanted->n_ids;
     return differing;
 }
 

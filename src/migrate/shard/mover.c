@@ -69,15 +69,8 @@ static void describe_target(struct mover *m)
 void mover_init(struct mover *m, const struct options *options, struct session *source,
                 struct session *target, const char *prefix)
 {
-    *m = (struct mover){.import = {.session = target,
-                                   .options = options,
-                                   .etcd = true,
-                                   .state = "copying",
-                                   .reported_ns = uv_hrtime()},
-                        .source = source,
-                        .target = target,
-                        .prefix = prefix};
-    arena_init(&m->import.arena, session_mem());
+    *m = (struct mover){.source = source, .target = target, .prefix = prefix};
+    import_init(&m->import, &etcd_source, target, options);
     copier_init(&m->copier, &m->import, source, prefix);
     import_tick(&m->import, source);
     m->copier.moving = true;
@@ -193,7 +186,7 @@ void mover_check_attempt(struct mover *m, const Synod__V1__ShardRecord *own)
 void mover_switched(struct mover *m, int64_t revision)
 {
     m->import.switched = true;
-    m->import.zxid = (uint64_t)revision;
+    m->copier.revision = revision;
     m->import.pause_ms = m->frozen_ns != 0 ? (uv_hrtime() - m->frozen_ns) / MILLISECOND : 0;
     m->frozen_ns = 0;
 }

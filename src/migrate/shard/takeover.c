@@ -15,8 +15,8 @@
  * round (one try), which may be repeated. import_fail prints its message and ends the command.
  */
 #include "migrate/copy/check.h"
+#include "migrate/etcd/etcd.h"
 #include "migrate/shard/mover.h"
-#include "migrate/shard/shard.h"
 
 #define ALARM(action) ETCDSERVERPB__ALARM_REQUEST__ALARM_ACTION__##action
 #define CORRUPT ETCDSERVERPB__ALARM_TYPE__CORRUPT

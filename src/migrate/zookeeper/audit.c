@@ -52,9 +52,10 @@ static void judge(struct audit *a, const Synod__V1__TreeNode *ours,
 }
 
 /* Returns how many of the paths it has judged. */
-static size_t judge_some(struct import *import, const struct survey_source *source,
+static size_t judge_some(struct graft *g, const struct survey_source *source,
                          struct evidence *evidence, ProtobufCBinaryData *fields, size_t count)
 {
+    struct import *import = g->import;
     Synod__V1__ReadNodesRequest request = SYNOD__V1__READ_NODES_REQUEST__INIT;
     struct bytes paths[SURVEY_BATCH_MAX];
     struct survey_stat stats[SURVEY_BATCH_MAX];
@@ -67,7 +68,7 @@ static size_t judge_some(struct import *import, const struct survey_source *sour
     for (size_t i = 0; i < count; i++)
         paths[i] = bytes_pb(fields[i]);
     source->find(source->owner, paths, count, stats);
-    struct audit a = {evidence, import->zxid, import->zxid + ZXID_BUMP / 2};
+    struct audit a = {evidence, g->zxid, g->zxid + ZXID_BUMP / 2};
     for (size_t i = 0; import->code == EXIT_CODE_OK && i < count; i++) {
         judge(&a, page->nodes[i], &stats[i]);
         if (import->check.compares && !stats[i].found && !znode_permanent(paths[i])) {
@@ -79,8 +80,7 @@ static size_t judge_some(struct import *import, const struct survey_source *sour
     return max_u64(count, 1);
 }
 
-void survey_audit(struct import *import, const struct survey_source *source,
-                  struct evidence *evidence)
+void survey_audit(struct graft *g, const struct survey_source *source, struct evidence *evidence)
 {
     Synod__V1__ReadNodesRequest request = SYNOD__V1__READ_NODES_REQUEST__INIT;
     const Synod__V1__ReadNodesResponse *list;
@@ -88,13 +88,13 @@ void survey_audit(struct import *import, const struct survey_source *source,
     struct znode_key after = {0};
     struct arena arena;
     arena_init(&arena, session_mem());
-    request.subtree = pb_bytes(import->path);
-    while ((list = survey_read_nodes(import, &request)) != NULL && list->n_nodes > 0) {
+    request.subtree = pb_bytes(g->path);
+    while ((list = survey_read_nodes(g->import, &request)) != NULL && list->n_nodes > 0) {
         size_t count = (size_t)min_u64(list->n_nodes, SURVEY_BATCH_MAX);
         for (size_t i = 0; i < count; i++)
             fields[i] = pb_bytes(arena_copy(&arena, bytes_pb(list->nodes[i]->path)));
         for (size_t done = 0; done < count;)
-            done += judge_some(import, source, evidence, fields + done, count - done);
+            done += judge_some(g, source, evidence, fields + done, count - done);
         after.size = 0;
         request.after = pb_bytes(znode_key_add(&after, bytes_pb(fields[count - 1])));
         arena_reset(&arena);

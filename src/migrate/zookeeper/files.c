@@ -1,6 +1,5 @@
 /* Imports from the directories of a stopped ZooKeeper: the newest intact snapshot, and the logs
  * after it. Everything is read and checked before anything is written. */
-#include "migrate/copy/check.h"
 #include "migrate/zookeeper/decompress.h"
 #include "migrate/zookeeper/image.h"
 #include "migrate/zookeeper/survey.h"
@@ -14,7 +13,7 @@
 #define DECOMPRESSED_BYTES_MAX ((size_t)min_u64(UINT64_C(16) << 30, SIZE_MAX / 2))
 
 struct files {
-    struct import *import;
+    struct graft *graft;
     struct keyspace *snapshots; /* from the zxid in a file's name, and its suffix, to its path */
     struct keyspace *logs;
     struct image image;
@@ -152,7 +151,7 @@ static const char *load_all(struct files *f, const char *directory)
         return "no intact snapshot.ZXID file found: SOURCE must be ZooKeeper's dataDir";
     struct bytes zxid = bytes_of(snapshot.key.data, sizeof(uint64_t));
     bool logs = find_first_log(f, zxid, &log);
-    if (!logs && strcmp(options_string(f->import->options, "log-dir"), "none") != 0)
+    if (!logs && strcmp(options_string(f->graft->import->options, "log-dir"), "none") != 0)
         return "no log.ZXID file found: set --log-dir to ZooKeeper's dataLogDir, or to \"none\" to "
                "import only the snapshot";
     for (more = logs; more; more = keyspace_next(&log)) {
@@ -174,12 +173,12 @@ static const char *load_all(struct files *f, const char *directory)
 static void on_node(void *owner, const struct znode_op *op)
 {
     struct files *f = owner;
-    if (!import_wants(f->import, op->path))
+    if (!graft_wants(f->graft, op->path))
         return;
     if (f->survey != NULL)
         survey_node(f->survey, op);
     else if (op->mode != ZNODE_EPHEMERAL || f->grace_ms > 0)
-        import_node(f->import, op);
+        graft_node(f->graft, op);
 }
 
 /* A client that reconnects negotiates its timeout again. */
@@ -190,7 +189,7 @@ static void on_session(void *owner, const struct znode_session *session)
     if (patient.timeout_ms < f->grace_ms)
         patient.timeout_ms = f->grace_ms;
     if (f->grace_ms > 0 && f->survey == NULL)
-        import_session(f->import, &patient);
+        graft_session(f->graft, &patient);
 }
 
 static void walk(void *owner, struct survey *survey)
@@ -211,12 +210,13 @@ static void find_nodes(void *owner, const struct bytes *paths, size_t count,
     }
 }
 
-void import_files(struct import *import, const char *directory)
+void graft_from_files(struct graft *g, const char *directory)
 {
+    struct import *import = g->import;
     const struct options *options = import->options;
     bool apart = options_given(options, "log-dir");
     struct files f = {
-        .import = import,
+        .graft = g,
         .snapshots = find(directory, "snapshot."),
         .logs = find(apart ? options_string(options, "log-dir") : directory, "log."),
         .grace_ms = (uint32_t)((uint64_t)options_duration_ns(options, "grace") / MILLISECOND)};
@@ -227,23 +227,20 @@ void import_files(struct import *import, const char *directory)
     const char *remedy = load_all(&f, directory);
     if (remedy != NULL)
         import_fail(import, EXIT_CODE_FAILED, "%s: %s", directory, remedy);
-    else if (!keyspace_get(f.image.rows, znode_key_node(&key, import->path), &node))
+    else if (!keyspace_get(f.image.rows, znode_key_node(&key, g->path), &node))
         import_fail(import, EXIT_CODE_NOTHING, "%s has no node %s", directory,
-                    (const char *)import->path.data);
-    import->zxid = f.image.zxid;
+                    (const char *)g->path.data);
+    g->zxid = f.image.zxid;
     if (strcmp(options_string(options, "log-dir"), "none") == 0)
         check_finding(import, FINDING_WARNING, "stays_behind",
                       "with --log-dir none, all writes after the snapshot at zxid 0x%" PRIx64
                       " stay behind%s. To keep them, set --log-dir to ZooKeeper's dataLogDir",
-                      import->zxid,
-                      import->zxid == 0 ? ", and that snapshot is of an empty tree" : "");
+                      g->zxid, g->zxid == 0 ? ", and that snapshot is of an empty tree" : "");
     const struct survey_source source = {&f, walk, find_nodes, .files = true,
                                          .sessions = f.grace_ms > 0};
-    if (survey_tree(import, &source)) {
-        import_prepare(import);
+    if (survey_tree(g, &source))
         image_visit(&f.image, &f, on_node, on_session);
-    }
-    import_flush(import);
+    graft_flush(g);
     image_release(&f.image);
     for (size_t at = 0; at < f.decompressed.size; at += sizeof(struct buffer))
         buffer_release((struct buffer *)(void *)(f.decompressed.data + at));

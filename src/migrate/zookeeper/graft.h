@@ -1,32 +1,44 @@
-/* synod import: keys come from an etcd (etcd.c); a tree is read from a running ZooKeeper (live.c)
- * or from its files (files.c), checked (survey.c), and written to the cluster (tree.c). Consul's
- * keys are copied by consul/copy.c. */
+/* Writes a ZooKeeper tree to the cluster. It comes from a server (live.c) or files (files.c). */
 #ifndef SYNOD_MIGRATE_ZOOKEEPER_GRAFT_H
 #define SYNOD_MIGRATE_ZOOKEEPER_GRAFT_H
 
-#include "migrate/copy/check.h"
+#include "migrate/import.h"
 #include "service/znode/jute.h"
 #include "service/znode/rows.h"
 
-/* tree.c */
-/* Finds `top`, and returns whether the cluster has nodes at the path. It writes nothing. */
-bool import_locate(struct import *import);
-/* After the checks (survey.h): with --replace, deletes the cluster's nodes at the path. */
-void import_prepare(struct import *import);
-/* The least size of a request that has this node. */
-size_t import_node_bytes(const struct znode_op *op);
-/* Is it at or below the path, or on the way there from `top`? */
-bool import_wants(const struct import *import, struct bytes path);
-/* Add a COPY or a PRUNE, or a session, to the batch. They are copied, and written in this order. */
-void import_node(struct import *import, const struct znode_op *op);
-void import_session(struct import *import, const struct znode_session *session);
-void import_flush(struct import *import);
+#include <synod_tree.pb-c.h>
 
-void import_etcd(struct import *import);
-/* Without a URL, it uses CONSUL_HTTP_ADDR. */
-void import_consul(struct import *import, const char *url);
+#define GRAFT_BATCH_MAX 500u
+
+struct graft {
+    struct import *import;
+    struct bytes path;
+    struct bytes top; /* the same, or the first of its ancestors that the cluster lacks */
+    uint64_t zxid;    /* the source's, as far as it is known */
+    uint64_t sessions_written;
+    Synod__V1__TreeNode *nodes[GRAFT_BATCH_MAX]; /* in the import's arena */
+    Synod__V1__TreeSession *sessions[GRAFT_BATCH_MAX];
+    size_t nodes_count;
+    size_t sessions_count;
+};
+
+/* Finds `top`, and returns whether the cluster has nodes at the path. It writes nothing. */
+bool graft_locate(struct graft *g);
+/* After the checks: with --replace, deletes the cluster's nodes at the path. */
+void graft_prepare(struct graft *g);
+/* The least size of a request that has this node. */
+size_t graft_node_bytes(const struct znode_op *op);
+/* Is it `top` or a descendant? */
+bool path_within(struct bytes path, struct bytes top);
+/* Is it at or below the path, or on the way there from `top`? */
+bool graft_wants(const struct graft *g, struct bytes path);
+/* Add a COPY or a PRUNE, or a session, to the batch. They are copied, and written in this order. */
+void graft_node(struct graft *g, const struct znode_op *op);
+void graft_session(struct graft *g, const struct znode_session *session);
+void graft_flush(struct graft *g);
+
 /* `servers` is HOST:PORT,... */
-void import_live(struct import *import, struct bytes servers);
-void import_files(struct import *import, const char *directory);
+void graft_from_servers(struct graft *g, struct bytes servers);
+void graft_from_files(struct graft *g, const char *directory);
 
 #endif

@@ -26,6 +26,7 @@
 /* The sets of paths have the tree's own keys, so parents come before their children. */
 struct live {
     struct import *import;
+    struct graft *graft;
     struct grpc_endpoint servers[SERVERS_MAX];
     size_t servers_count;
     const struct grpc_endpoint *server; /* the current one */
@@ -77,7 +78,7 @@ static uint64_t copied(const struct live *l, struct bytes path)
 static void doubt_all(struct live *l)
 {
     struct row row;
-    add(l->changed, l->import->top);
+    add(l->changed, l->graft->top);
     for (bool more = keyspace_seek(l->copied, BYTES_EMPTY, &row); more; more = keyspace_next(&row))
         add(l->changed, znode_key_path(row.key));
 }
@@ -282,7 +283,7 @@ static void prune(struct live *l, struct bytes path)
         while (keyspace_seek(l->copied, znode_key_below(&key, op.path, 1), &row) &&
                bytes_begin(row.key, bytes_of(key.data, key.size)))
             op.path = znode_key_path(row.key);
-        import_node(l->import, &op);
+        graft_node(l->graft, &op);
         (void)keyspace_delete(l->copied, znode_key_node(&key, op.path));
     }
 }
@@ -294,14 +295,14 @@ static void add_children(struct live *l, struct bytes path, struct reader *names
     for (uint32_t left = jute_read_count(names, sizeof(int32_t)); left > 0; left--) {
         (void)znode_key_below(&key, path, 1);
         struct bytes child = znode_key_path(znode_key_add(&key, jute_read_bytes(names, NULL)));
-        if (!import_wants(l->import, child) || copied(l, child) != 0)
+        if (!graft_wants(l->graft, child) || copied(l, child) != 0)
             continue;
         if (child.size <= ZNODE_PATH_MAX)
             add(l->round, child);
         else if (survey != NULL) /* both report the error */
             survey_node(survey, &(struct znode_op){.path = child, .stat = &(struct znode_stat){0}});
         else
-            import_node(l->import, &(struct znode_op){.verb = ZNODE_PRUNE, .path = child});
+            graft_node(l->graft, &(struct znode_op){.verb = ZNODE_PRUNE, .path = child});
     }
 }
 
@@ -362,10 +363,10 @@ static void take_answers(struct live *l, struct bytes path)
     struct found node;
     struct znode_key key;
     read_answers(l, path, &node);
-    bool top = bytes_equal(path, import->top);
+    bool top = bytes_equal(path, l->graft->top);
     if (!going(l) || (!top && copied(l, znode_parent(path)) == 0))
         return;
-    import->zxid = l->zxid;
+    l->graft->zxid = l->zxid;
     if (!top && (node.error == ZNODE_NO_NODE || node.stat.owner != 0)) {
         prune(l, path);
     } else if (node.error == ZNODE_NO_AUTH || is_masked(&node.op)) {
@@ -379,7 +380,7 @@ static void take_answers(struct live *l, struct bytes path)
         uint8_t value[sizeof node.hash];
         store_u64(value, node.hash);
         if (copied(l, path) != node.hash)
-            import_node(import, &node.op);
+            graft_node(l->graft, &node.op);
         keyspace_put(l->copied, znode_key_node(&key, path), bytes_of(value, sizeof value));
         add_children(l, path, &node.children, NULL);
     }
@@ -403,7 +404,7 @@ static size_t take_deepest(struct live *l, struct arena *arena, struct bytes *re
 static void survey_found(struct live *l, struct survey *survey, struct found *node)
 {
     struct bytes path = node->op.path;
-    bool skipped = node->stat.owner != 0 && !bytes_equal(path, l->import->path);
+    bool skipped = node->stat.owner != 0 && !bytes_equal(path, l->graft->path);
     if (!skipped && (node->error == ZNODE_NO_AUTH || is_masked(&node->op)))
         survey_unreadable(survey, path);
     else if (skipped || (node->error == ZNODE_OK && !node->malformed && node->stat.owner == 0))
@@ -420,7 +421,7 @@ static void walk(void *owner, struct survey *survey)
     struct found nodes[PIPELINE];
     struct arena batch;
     arena_init(&batch, session_mem());
-    add(l->round, l->import->top);
+    add(l->round, l->graft->top);
     for (size_t count; going(l) && (count = take_deepest(l, &batch, paths)) > 0;) {
         do {
             arena_reset(&l->answers);
@@ -429,7 +430,7 @@ static void walk(void *owner, struct survey *survey)
             for (size_t i = 0; i < count; i++)
                 read_answers(l, paths[i], &nodes[i]);
         } while (reconnects(l));
-        l->import->zxid = l->zxid;
+        l->graft->zxid = l->zxid;
         for (size_t i = 0; going(l) && i < count; i++)
             survey_found(l, survey, &nodes[i]);
         arena_reset(&batch);
@@ -453,7 +454,7 @@ static void find_nodes(void *owner, const struct bytes *paths, size_t count,
         }
         arena_reset(&l->answers);
     } while (reconnects(l));
-    l->import->zxid = l->zxid;
+    l->graft->zxid = l->zxid;
 }
 
 /* All evidence comes from one connection, except for --check, which reports as it goes. */
@@ -468,7 +469,7 @@ static void identify(void *owner, struct evidence *evidence, bool audits)
         *evidence = given;
         evidence->is_target = before == 0 && source_is_target(l);
         if (audits && !evidence->is_target)
-            survey_audit(l->import, &source, evidence);
+            survey_audit(l->graft, &source, evidence);
     } while (before != l->reconnects && !l->import->check.only);
 }
 
@@ -501,7 +502,7 @@ static bool try_round(struct live *l)
     bool still = keyspace_rows(l->round) == 0;
     while (going(l) && keyspace_rows(l->round) > 0)
         visit_some(l);
-    import_flush(l->import);
+    graft_flush(l->graft);
     return still;
 }
 
@@ -551,15 +552,14 @@ static void copy(struct live *l)
     for (size_t i = 1; i < l->servers_count && !going(l); i++)
         try_next_server(l, 0);
     source_sync(l);
-    source_ask(l, JUTE_EXISTS, import->path, false);
+    source_ask(l, JUTE_EXISTS, l->graft->path, false);
     if (source_answer(l, &answer) == ZNODE_NO_NODE)
         import_fail(import, EXIT_CODE_NOTHING, "%s has no node %s", l->server->text,
-                    (const char *)import->path.data);
+                    (const char *)l->graft->path.data);
     if (!going(l))
         fail_unreachable(l);
-    if (!survey_tree(import, &source))
+    if (!survey_tree(l->graft, &source))
         return;
-    import_prepare(import);
     doubt_all(l);
     (void)round_is_still(l);
     if (!options_bool(import->options, "once"))
@@ -594,13 +594,14 @@ static bool parse_servers(struct live *l, struct bytes list, bool tls, struct te
     return true;
 }
 
-void import_live(struct import *import, struct bytes servers)
+void graft_from_servers(struct graft *g, struct bytes servers)
 {
+    struct import *import = g->import;
     const struct options *options = import->options;
     const struct net_tls_config tls = {.trusted = options_file(options, "source-cacert"),
                                        .certificate = options_file(options, "source-cert"),
                                        .key = options_file(options, "source-key")};
-    struct live l = {.import = import, .server = l.servers};
+    struct live l = {.import = import, .graft = g, .server = l.servers};
     struct keyspace **sets[] = {&l.copied, &l.round, &l.changed};
     char problem[512];
     struct text error = text_of(problem, sizeof problem);

@@ -168,7 +168,7 @@ static void check_acl(struct survey *s, const struct znode_op *op)
 void survey_node(struct survey *s, const struct znode_op *op)
 {
     struct import *import = s->import;
-    uint64_t request_bytes = import_node_bytes(op);
+    uint64_t request_bytes = graft_node_bytes(op);
     import->read++;
     if (op->mode == ZNODE_EPHEMERAL && !s->source->sessions) {
         tally_if(&s->ephemeral, true, op->path);
@@ -262,13 +262,14 @@ static void report_all(const struct survey *s)
                       "source's files");
 }
 
-bool survey_tree(struct import *import, const struct survey_source *source)
+bool survey_tree(struct graft *g, const struct survey_source *source)
 {
+    struct import *import = g->import;
     const Synod__V1__ReadNodesRequest nothing = SYNOD__V1__READ_NODES_REQUEST__INIT;
     struct survey s = {.import = import, .source = source};
-    struct evidence evidence = {.filled = import_locate(import)};
+    struct evidence evidence = {.filled = graft_locate(g)};
     import->check.compares = evidence.filled && import->check.only;
-    record_load(import);
+    (void)record_load(import);
     const Synod__V1__ReadNodesResponse *settings = survey_read_nodes(import, &nothing);
     if (settings == NULL)
         return false;
@@ -282,12 +283,14 @@ bool survey_tree(struct import *import, const struct survey_source *source)
     if (source->identify != NULL)
         source->identify(source->owner, &evidence, audits);
     else if (audits)
-        survey_audit(import, source, &evidence);
+        survey_audit(g, source, &evidence);
     report_all(&s);
     arena_release(&s.arena);
     guard_start(import, &evidence);
     import->state = "copying";
-    if (check_conclude(import))
-        record_before_write(import);
-    return import->recorded && import->code == EXIT_CODE_OK;
+    if (!check_conclude(import))
+        return false;
+    record_begin(import);
+    graft_prepare(g);
+    return import->code == EXIT_CODE_OK;
 }

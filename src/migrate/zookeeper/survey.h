@@ -18,7 +18,7 @@ struct survey_stat {
 
 struct survey_source {
     void *owner;
-    /* Passes on every node for which import_wants is true. */
+    /* Passes on every node for which graft_wants is true. */
     void (*walk)(void *owner, struct survey *survey);
     /* Looks up at most SURVEY_BATCH_MAX paths. */
     void (*find)(void *owner, const struct bytes *paths, size_t count,
@@ -33,16 +33,15 @@ void survey_node(struct survey *survey, const struct znode_op *op);
 /* The source's ACL hides this node, or the password hashes in its ACL. */
 void survey_unreadable(struct survey *survey, struct bytes path);
 
-/* Returns whether the copy may begin. It also sets import->top. */
-bool survey_tree(struct import *import, const struct survey_source *source);
+/* Sets `top`. If the copy may begin, records the import, calls graft_prepare, and returns true. */
+bool survey_tree(struct graft *g, const struct survey_source *source);
 
 /* NULL after a failure. Valid until the next call. */
 const Synod__V1__ReadNodesResponse *survey_read_nodes(struct import *import,
                                                       const Synod__V1__ReadNodesRequest *request);
 /* audit.c: adds what the cluster's nodes at the path say about the source. For --check, it also
  * reports those that the source lacks. */
-void survey_audit(struct import *import, const struct survey_source *source,
-                  struct evidence *evidence);
+void survey_audit(struct graft *g, const struct survey_source *source, struct evidence *evidence);
 
 /* Each side maintains the usage of a quota itself, and counts its own ephemeral nodes in it. */
 static inline bool is_quota_usage(struct bytes path)
