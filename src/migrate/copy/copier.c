@@ -47,6 +47,12 @@ bool copier_good(struct copier *c)
     return c->import->code == EXIT_CODE_OK;
 }
 
+void copier_forget_failure(struct copier *c)
+{
+    c->import->code = EXIT_CODE_OK;
+    c->failed_at = NULL;
+}
+
 void copier_note(struct copier *c, const struct session *side, const struct rpc_method *method,
                  enum exit_code code)
 {
@@ -97,6 +103,26 @@ int64_t copier_revision(struct copier *c, struct session *side)
     const Etcdserverpb__RangeResponse *response =
         copier_ask(c, side, range_method(c, side), &request.base);
     return response != NULL && response->header != NULL ? response->header->revision : 0;
+}
+
+int64_t copier_count(struct copier *c, struct session *side)
+{
+    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
+    request.key = c->range.key;
+    request.range_end = c->range.end;
+    request.count_only = true;
+    const Etcdserverpb__RangeResponse *response =
+        copier_ask(c, side, range_method(c, side), &request.base);
+    return response != NULL ? response->count : 0;
+}
+
+const Etcdserverpb__LeaseTimeToLiveResponse *copier_lease(struct copier *c, struct session *side,
+                                                          int64_t id, bool keys)
+{
+    Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+    request.id = id;
+    request.keys = keys;
+    return copier_ask(c, side, &rpc_lease_time_to_live, &request.base);
 }
 
 struct pages copier_pages(struct copier *c, struct session *side, int64_t revision)
@@ -248,7 +274,6 @@ void copier_add_list(struct copier *c, const struct buffer *list)
 static bool add_sweep(struct copier *c, const struct synod_pair *events, size_t count)
 {
     Etcdserverpb__RangeRequest range = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    Etcdserverpb__LeaseTimeToLiveRequest lease = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
     Mvccpb__KeyValue sweep = kv_of(&events[0]);
     Mvccpb__KeyValue last = kv_of(&events[count - 1]);
     for (size_t i = 1; i < count; i++)
@@ -269,10 +294,9 @@ static bool add_sweep(struct copier *c, const struct synod_pair *events, size_t 
     }
     if (c->moving) /* a receiving cluster refuses lease queries */
         return false;
-    sweep.lease = lease.id = found->kvs[0]->lease;
-    lease.keys = true;
+    sweep.lease = found->kvs[0]->lease;
     const Etcdserverpb__LeaseTimeToLiveResponse *held =
-        copier_ask(c, c->import->session, &rpc_lease_time_to_live, &lease.base);
+        copier_lease(c, c->import->session, sweep.lease, true);
     bool same = held != NULL && held->n_keys == count;
     for (size_t i = 0; same && i < count; i++)
         same = bytes_equal(bytes_pb(held->keys[i]), bytes_synod(events[i].key));

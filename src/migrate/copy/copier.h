@@ -71,6 +71,7 @@ void copier_init(struct copier *c, struct import *import, struct session *source
 void copier_release(struct copier *c);
 /* False after a failure. Everything below then does nothing. */
 bool copier_good(struct copier *c);
+void copier_forget_failure(struct copier *c);
 /* Records the outcome of the session's last call. */
 void copier_note(struct copier *c, const struct session *side, const struct rpc_method *method,
                  enum exit_code code);
@@ -79,6 +80,11 @@ const void *copier_ask(struct copier *c, struct session *side, const struct rpc_
                        const ProtobufCMessage *request);
 /* By a linearizable read; 0 after a failure. */
 int64_t copier_revision(struct copier *c, struct session *side);
+/* The number of keys in the range; 0 after a failure. */
+int64_t copier_count(struct copier *c, struct session *side);
+/* As copier_ask, for a lease's TTL, and perhaps its keys. */
+const Etcdserverpb__LeaseTimeToLiveResponse *copier_lease(struct copier *c, struct session *side,
+                                                          int64_t id, bool keys);
 /* One side's keys at a revision; 0 is the current one. Read them with copier_next. */
 struct pages copier_pages(struct copier *c, struct session *side, int64_t revision);
 const Mvccpb__KeyValue *copier_next(struct copier *c, struct pages *pages);

@@ -84,13 +84,12 @@ static void ask_witness(struct copier *c, const struct witness *witness, struct 
 static bool probe_finds_target(struct copier *c, bool same_id)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
-    Etcdserverpb__LeaseTimeToLiveRequest query = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
     Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     struct session *target = c->import->session;
     uint64_t random = uv_hrtime();
     (void)uv_random(NULL, NULL, &random, sizeof random, 0, NULL);
     /* IDs that such clusters choose themselves may coincide too. */
-    grant.id = query.id = revoke.id = (int64_t)(random >> 2 | 1);
+    grant.id = revoke.id = (int64_t)(random >> 2 | 1);
     grant.ttl = PROBE_TTL_S;
     enum exit_code code = session_try(target, &rpc_lease_grant, &grant.base);
     if (same_id)
@@ -99,7 +98,7 @@ static bool probe_finds_target(struct copier *c, bool same_id)
         return false;
     (void)copier_revision(c, c->source); /* brings the member up to date */
     const Etcdserverpb__LeaseTimeToLiveResponse *lease =
-        copier_ask(c, c->source, &rpc_lease_time_to_live, &query.base);
+        copier_lease(c, c->source, grant.id, false);
     bool found = lease != NULL && lease->grantedttl > 0;
     (void)session_try(target, &rpc_lease_revoke, &revoke.base); /* or it expires */
     return found;

@@ -62,10 +62,7 @@ static void catch_up(struct copier *c)
 /* The TTL in seconds, as the source granted it. A lease that has ended there gets 1. */
 static int64_t ttl_of(struct copier *c, int64_t id)
 {
-    Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-    request.id = id;
-    const Etcdserverpb__LeaseTimeToLiveResponse *lease =
-        copier_ask(c, c->source, &rpc_lease_time_to_live, &request.base);
+    const Etcdserverpb__LeaseTimeToLiveResponse *lease = copier_lease(c, c->source, id, false);
     bool lives = lease != NULL && lease->grantedttl > 0;
     c->leases += lives;
     return lives ? lease->grantedttl : 1;

@@ -221,10 +221,8 @@ static void compare(struct mover *m)
         copier_compare(c);
         m->compared = mover_good(m);
         if (c->failed_at == m->source && c->failure.code == GRPC_OUT_OF_RANGE &&
-            tries < COMPARISONS_MAX) {
-            m->import.code = EXIT_CODE_OK;
-            c->failed_at = NULL;
-        }
+            tries < COMPARISONS_MAX)
+            copier_forget_failure(c);
         (void)catch_up(m);
     }
 }

@@ -166,24 +166,19 @@ static void check_limits(struct mover *m)
 static void announce(struct mover *m)
 {
     struct import *import = &m->import;
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = m->copier.range.key;
-    request.range_end = m->copier.range.end;
-    request.count_only = true;
-    const Etcdserverpb__RangeResponse *found =
-        copier_ask(&m->copier, m->source, &rpc_shard_range, &request.base);
+    int64_t count = copier_count(&m->copier, m->source);
     bool asks = !import->check.only && !options_bool(import->options, "yes");
-    if (found != NULL && found->count == 0)
+    if (count == 0)
         check_finding(import, FINDING_WARNING, "no_keys",
                       "no key has the prefix %s: make sure that it is spelled correctly",
                       check_name(bytes_text(m->prefix)).text);
-    if (found == NULL || (import->check.problems > 0 && !import->check.only) ||
+    if (import->code != EXIT_CODE_OK || (import->check.problems > 0 && !import->check.only) ||
         (import->check.only && m->target->json))
         return;
     print_safely(import->check.only ? stdout : stderr,
                  "%s%s key%s with the prefix %s will move to %s. A split cannot be undone.\n",
                  asks && isatty(STDIN_FILENO) != 1 ? "synod shard: warning: " : "",
-                 format_count((uint64_t)found->count).text, found->count == 1 ? "" : "s",
+                 format_count((uint64_t)count).text, count == 1 ? "" : "s",
                  check_name(bytes_text(m->prefix)).text, m->endpoints);
     if (asks && isatty(STDIN_FILENO) == 1)
         import_confirm(import, "nothing was changed");

@@ -201,12 +201,6 @@ enum exit_code mover_explain(struct mover *m)
     return m->import.code;
 }
 
-static void forget_failure(struct mover *m)
-{
-    m->import.code = EXIT_CODE_OK;
-    m->copier.failed_at = NULL;
-}
-
 static const struct protocol *protocol_of(const struct mover *m)
 {
     return m->from_etcd ? &etcd_protocol : &split_protocol;
@@ -222,7 +216,7 @@ static bool end_pause(struct mover *m)
     const struct session *failed_at = c->failed_at;
     struct grpc_status failure = c->failure;
     enum exit_code code = m->import.code;
-    forget_failure(m);
+    copier_forget_failure(&m->copier);
     c->stop = NULL;
     bool decided = protocol_of(m)->unfreeze(m);
     if (mover_good(m) && !decided)
@@ -255,7 +249,7 @@ static void check_still_etcd(struct mover *m)
     if (!m->from_etcd || m->copier.failed_at != m->source ||
         m->copier.failure.error != ERROR_PREFIX_MOVING)
         return;
-    forget_failure(m);
+    copier_forget_failure(&m->copier);
     evidence_contradict(&evidence, "now answers as a Synod cluster that is receiving an import");
     guard_source(&m->import, &evidence);
 }
@@ -275,7 +269,7 @@ static void run_rounds(struct mover *m)
         if (waiting) {
             uv_sleep(AWAY_PAUSE_MS);
             source_forget_login(m->source);
-            forget_failure(m);
+            copier_forget_failure(&m->copier);
             continue;
         }
         bool compacted = c->failed_at != NULL && c->failure.code == GRPC_OUT_OF_RANGE;
@@ -292,7 +286,7 @@ static void run_rounds(struct mover *m)
             return;
         if (!compacted && !decided)
             uv_sleep((unsigned)min_u64((uint64_t)BACKOFF_MS << setbacks, BACKOFF_MS_MAX));
-        forget_failure(m);
+        copier_forget_failure(&m->copier);
     }
 }
 
@@ -335,7 +329,7 @@ enum exit_code mover_run(struct mover *m, const char *advice)
         (void)fprintf(stderr, "synod %s: interrupted\n", m->import.options->spec->command);
     advise_after_failure(m);
     if (interrupted && m->frozen_ns == 0 && !m->alarm_in_doubt) {
-        forget_failure(m);
+        copier_forget_failure(&m->copier);
         import_report(&m->import, "aborted", "");
     }
     return code;

@@ -39,13 +39,8 @@ static uint64_t check_target(struct mover *m)
 
 static void describe_loss(struct mover *m, uint64_t source_id)
 {
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = m->copier.range.key;
-    request.range_end = m->copier.range.end;
-    request.count_only = true;
-    const Etcdserverpb__RangeResponse *found =
-        copier_ask(&m->copier, m->source, &rpc_shard_range, &request.base);
-    if (found == NULL)
+    int64_t count = copier_count(&m->copier, m->source);
+    if (m->import.code != EXIT_CODE_OK)
         return;
     struct bytes argument = shard_prefix_argument(bytes_text(m->prefix));
     print_safely(stderr,
@@ -54,8 +49,8 @@ static void describe_loss(struct mover *m, uint64_t source_id)
                  "Its keys under the prefix (%" PRId64 ") are not copied, so what clients wrote "
                  "there since it went back\nis lost. To keep a copy, first run `synod get %.*s "
                  "--prefix --json` there.\n",
-                 m->prefix, m->target_id, m->source_id, m->endpoints, found->count,
-                 (int)argument.size, (const char *)argument.data);
+                 m->prefix, m->target_id, m->source_id, m->endpoints, count, (int)argument.size,
+                 (const char *)argument.data);
     if (source_id != m->source_id)
         (void)fprintf(
             stderr,
@@ -114,11 +109,7 @@ static void repair_prefix(struct repair *r, bool force)
 /* How many keys the side has on the lease. -1: it does not renew the lease. */
 static int64_t keys_on(struct mover *m, struct session *side, int64_t id)
 {
-    Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
-    request.id = id;
-    request.keys = true;
-    const Etcdserverpb__LeaseTimeToLiveResponse *lease =
-        copier_ask(&m->copier, side, &rpc_lease_time_to_live, &request.base);
+    const Etcdserverpb__LeaseTimeToLiveResponse *lease = copier_lease(&m->copier, side, id, true);
     return lease != NULL && lease->ttl >= 0 ? (int64_t)lease->n_keys : -1;
 }
 
@@ -191,10 +182,8 @@ static void repair_leases(struct repair *r, bool force)
         confirm(r->m, "no lease was revoked");
     for (size_t i = 0; i < listed && mover_good(r->m); i++)
         revoke_unused_copy(r, source->ids[i]);
-    if (source != NULL)
-        synod__v1__shard_leases__free_unpacked(source, NULL);
-    if (target != NULL)
-        synod__v1__shard_leases__free_unpacked(target, NULL);
+    synod__v1__shard_leases__free_unpacked(source, NULL);
+    synod__v1__shard_leases__free_unpacked(target, NULL);
 }
 
 /* --- The command ------------------------------------------------------------------------------ */

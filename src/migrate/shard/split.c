@@ -59,8 +59,7 @@ static void finish_committed(struct mover *m, const Synod__V1__ShardRecord *move
     bool redirects = move->cluster != m->target_id || strcmp(move->endpoints, m->endpoints) != 0;
     activate(m, move);
     if (m->import.code == EXIT_CODE_FAILED && m->copier.failure.error == ERROR_NOT_THE_TARGET) {
-        m->import.code = EXIT_CODE_OK;
-        m->copier.failed_at = NULL;
+        copier_forget_failure(&m->copier);
         refuse_other_target(m, move);
     }
     if (redirects || m->local_keys_count > 0)

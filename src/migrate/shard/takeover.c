@@ -99,17 +99,6 @@ static bool begin_attempt(struct mover *m)
 
 /* --- The switch ------------------------------------------------------------------------------- */
 
-static int64_t count_keys(struct mover *m, struct session *side, const struct rpc_method *method)
-{
-    Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
-    request.key = m->copier.range.key;
-    request.range_end = m->copier.range.end;
-    request.count_only = true;
-    const Etcdserverpb__RangeResponse *response =
-        copier_ask(&m->copier, side, method, &request.base);
-    return response != NULL ? response->count : 0;
-}
-
 /* Another server that speaks etcd's API may accept the alarm and go on writing. The probe is the
  * deletion of an empty range, which changes nothing either way. */
 static void check_writes_refused(struct mover *m)
@@ -131,7 +120,7 @@ static void check_writes_refused(struct mover *m)
  * versions of etcd can drop a deletion from a slow watch when they compact. */
 static void check_frozen(struct mover *m, int64_t revision)
 {
-    if (count_keys(m, m->source, &rpc_range) != count_keys(m, m->target, &rpc_shard_range)) {
+    if (copier_count(&m->copier, m->source) != copier_count(&m->copier, m->target)) {
         m->compared = false;
         mover_setback(m, m->source, EXIT_CODE_FAILED,
                       "its number of keys differs from the target's");
@@ -198,10 +187,8 @@ static bool is_as_imported(struct mover *m, int64_t revision)
         b = copier_next(c, &ours);
     } while (changes_equal(a, b));
     bool same = a == NULL && b == NULL && mover_good(m);
-    if (c->failed_at == m->target && c->failure.error == ERROR_COMPACTED) {
-        m->import.code = EXIT_CODE_OK;
-        c->failed_at = NULL;
-    }
+    if (c->failed_at == m->target && c->failure.error == ERROR_COMPACTED)
+        copier_forget_failure(c);
     pages_release(&theirs);
     pages_release(&ours);
     return same;
