@@ -28,7 +28,8 @@ struct import_source {
     enum import_record unfinished_record;
     uint32_t finished_slot;
     enum exit_code same_cluster_code; /* if the source turns out to be the target */
-    uint32_t quota_percent;           /* that its data may fill; 0: all of the quota */
+    uint32_t quota_quarters;          /* that its data may fill, if not all; */
+    const char *quota_note;           /* a finding then adds this */
     bool advises_after_failure;       /* `run` itself says how to finish the import */
 };
 

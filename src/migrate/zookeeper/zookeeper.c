@@ -126,5 +126,6 @@ const struct import_source zookeeper_source = {
     .unfinished_record = IMPORT_ZOOKEEPER_UNFINISHED,
     .finished_slot = FINISHED_ZOOKEEPER,
     .same_cluster_code = EXIT_CODE_FAILED,
-    .quota_percent = 75,
+    .quota_quarters = 3,
+    .quota_note = ", but znodes may fill only 75%",
 };
