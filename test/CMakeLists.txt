@@ -174,7 +174,7 @@ if(SYNOD_FUZZ)
     fuzz_wraps(migrate_sources_fuzz http_client_fetch import_fail uv_sleep)
     fuzz_wraps(cli_startup_fuzz fopen net_address_resolve res_search regcomp)
     fuzz_wraps(migrate_zookeeper_source_fuzz dial_open dial_send dial_close uv_run uv_sleep session_try
-               import_prepare survey_tree record_before_write)
+               survey_tree record_before_write)
     fuzz_wraps(front_etcd_grpc_fuzz monitor_set_limits monitor_report_backup)
     fuzz_wraps(proxy_relay_fuzz connect net_lookup_start clock_gettime front_open)
 else() # script/check compiles them, and clang-tidy finds them in compile_commands.json

@@ -1,5 +1,6 @@
 /* Asks the target of an import for its limits, and checks the source's sizes against them. */
 #include "migrate/copy/check.h"
+#include "migrate/import.h"
 
 #include <synod_import.pb-c.h>
 
@@ -117,20 +118,20 @@ static void check_quota(struct import *import, uint64_t bytes)
                       check_target_name(import), space.low_disk.text);
     uint64_t quota = space.quota;
     uint64_t total = space.used + bytes;
-    bool tree = !import->etcd && !import->consul;
-    uint64_t usable = tree ? quota / 4 * 3 : quota;
+    uint32_t quarters = import->source->quota_quarters;
+    uint64_t usable = quarters > 0 ? quota / 4 * quarters : quota;
     if (total <= usable / 10 * 9)
         return;
     /* An import succeeds despite another member's smaller quota, so that is only a warning. */
     if (!import->check.split)
-        usable = tree ? space.own_quota / 4 * 3 : space.own_quota;
+        usable = quarters > 0 ? space.own_quota / 4 * quarters : space.own_quota;
     check_finding(
         import, (import->replaces ? bytes : total) > usable ? misfit(import) : FINDING_WARNING,
         "quota",
         "the data needs about %s, and %s of %s's quota of %s is free%s: start "
         "all members with --quota-backend-bytes %" PRIu64,
         format_size(bytes).text, format_size(free_space(space)).text, check_target_name(import),
-        format_size(quota).text, tree ? ", but znodes may fill only 75%" : "",
+        format_size(quota).text, quarters > 0 ? import->source->quota_note : "",
         (2 * total / QUOTA_STEP + 1) * QUOTA_STEP);
 }
 

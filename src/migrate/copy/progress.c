@@ -142,7 +142,6 @@ void import_init(struct import *import, const struct import_source *source, stru
                               .options = options,
                               .state = "copying",
                               .reported_ns = uv_hrtime()};
-    import->etcd = source == &etcd_source, import->consul = source == &consul_source;
     arena_init(&import->arena, session_mem());
     set_ticks(import, on_tick);
 }

@@ -32,9 +32,8 @@ struct import {
     const struct options *options;
     struct bytes scope;  /* the path or prefix that is copied; empty: everything */
     enum exit_code code; /* of the first failure; nothing is written after it */
-    bool etcd, consul;
-    char failure[512]; /* the message for `code`, if it is known */
-    bool refused;      /* by guard_source: another run would fail too */
+    char failure[512];   /* the message for `code`, if it is known */
+    bool refused;        /* by guard_source: another run would fail too */
     struct import_check check;
     struct import_earlier earlier;
     bool replaces;   /* existing data may be replaced */
