@@ -67,7 +67,7 @@ struct replay_source replay_source_of(const struct opened_archive *opened, struc
     return (struct replay_source){opened->archive, &observer, error};
 }
 
-static enum exit_code target_parse(const struct options *options, struct replay_target *ret_target)
+enum exit_code replay_target_parse(const struct options *options, struct replay_target *ret_target)
 {
     bool by_time = options_given(options, "as-of");
     bool by_revision = options_given(options, "revision");
@@ -94,7 +94,7 @@ enum exit_code replay_to_target(struct opened_archive *opened, const struct opti
     char why[ARCHIVE_ERROR_SIZE];
     struct text error = text_of(why, sizeof why);
     struct replay_target target = {.kind = TARGET_TIME};
-    enum exit_code code = target_parse(options, &target);
+    enum exit_code code = replay_target_parse(options, &target);
     if (code != EXIT_CODE_OK)
         return code;
     bool replayed = archive_replay(replay_source_of(opened, &error), target, ret_replayed);

@@ -9,6 +9,8 @@
 /* --as-of, --revision, --slot and --history */
 extern const struct option replay_flags[];
 
+/* Another code than EXIT_CODE_OK comes after a message. */
+enum exit_code replay_target_parse(const struct options *options, struct replay_target *ret_target);
 /* Replays to the target that replay_flags name, and shows progress on a terminal. Another code than
  * EXIT_CODE_OK comes after a message, and leaves nothing to free. */
 enum exit_code replay_to_target(struct opened_archive *opened, const struct options *options,

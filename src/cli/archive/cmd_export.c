@@ -1,6 +1,7 @@
 /* synod archive export: writes the state at a time, a revision or a slot as an ordinary backup. */
 #include "archive/options/replay.h"
 #include "cli/archive/archive.h"
+#include "cli/archive/export_access.h"
 #include "cli/backup/backup.h"
 #include "session/signals.h"
 #include "world/real.h"
@@ -14,6 +15,9 @@
 static const struct option flags[] = {
     {"force", OPTION_BOOL, .group = "Export",
      .help = "export even if a prefix was moved to or from this cluster later"},
+    {"old-users", OPTION_BOOL,
+     .help = "export the users, roles, tokens and authentication switch of that time, instead of "
+             "the archive's last ones"},
     {"json", OPTION_BOOL, .help = "print the result as JSON"},
     {.name = NULL},
 };
@@ -27,7 +31,9 @@ static const struct options_spec spec = {
         "can restore. It needs no cluster, and about as much memory as a member. A time that the\n"
         "archive does not cover is an error. FILE is replaced once the backup is complete. It is\n"
         "not encrypted, and contains password hashes. Under sudo, it belongs to the user who ran\n"
-        "sudo, if its directory does.\n",
+        "sudo, if its directory does.\n"
+        "The backup has the last users, roles and tokens in the archive, so that a restore brings\n"
+        "back no revoked access.\n",
     .examples =
         "  synod archive export /backup/prod out.db --key-file backup.key --as-of latest\n"
         "  synod archive export s3://bucket/prod out.db --key-file backup.key --as-of 10m\n",
@@ -162,7 +168,8 @@ static void apply_command(char *into, size_t capacity, struct bytes directory, c
 }
 
 static void print_result(const struct options *options, const struct replayed *replayed,
-                         struct slot_digests digests, uint64_t size, int64_t bump)
+                         const struct export_access *access, struct slot_digests digests,
+                         uint64_t size, int64_t bump)
 {
     const char *path = options->arguments[1];
     char line[4 * PATH_MAX + 128];
@@ -186,6 +193,7 @@ static void print_result(const struct options *options, const struct replayed *r
         json_i64(&json, "bump_revision", bump);
         json_text(&json, "restore", line);
         json_text(&json, "apply", apply_line);
+        export_access_json(access, &json);
         json_end(&json);
         return;
     }
@@ -194,6 +202,7 @@ static void print_result(const struct options *options, const struct replayed *r
     if (replayed->time_ms != 0)
         printf(", %s", format_utc(replayed->time_ms).text);
     print_safely(stdout, ") to %s, %s.\n", path, format_size(size).text);
+    export_access_print(access);
     char absolute[PATH_MAX];
     bool unknown = bytes_is(directory, "DIR");
     if (unknown)
@@ -216,8 +225,9 @@ static enum exit_code export_state(struct opened_archive *opened, const struct o
     char why[ARCHIVE_ERROR_SIZE];
     struct text error = text_of(why, sizeof why);
     struct replayed replayed;
+    struct export_access access;
     uint64_t size = 0;
-    enum exit_code code = replay_to_target(opened, options, &replayed);
+    enum exit_code code = export_replay(opened, options, &access, &replayed);
     if (code != EXIT_CODE_OK)
         return code;
     struct replay_source source = replay_source_of(opened, &error);
@@ -228,13 +238,15 @@ static enum exit_code export_state(struct opened_archive *opened, const struct o
     if (force || (!early && archive_no_later_move(source, &replayed))) {
         struct slot_digests digests = replay_digests(replayed.machine);
         int64_t bump = archive_overtake(source, &replayed);
+        export_access_apply(&access, &replayed);
         code = write_file(replayed.machine, fd, options->arguments[1], &size);
         if (code == EXIT_CODE_OK)
-            print_result(options, &replayed, digests, size, bump);
+            print_result(options, &replayed, &access, digests, size, bump);
     } else {
         progress_clear();
         code = opened_archive_fail(opened, why);
     }
+    export_access_release(&access);
     machine_free(replayed.machine);
     return code;
 }

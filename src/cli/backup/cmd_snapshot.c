@@ -1,8 +1,10 @@
 /* synod snapshot: saves one member's database to a file, inspects or verifies such a file, and
  * restores it as a member's data directory. */
+#include "backup/access_notice.h"
 #include "cli/backup/backup.h"
 #include "consensus/engine.h"
 #include "member/root_hash.h"
+#include "world/real.h"
 
 static const struct option flags[] = {
     {"data-dir", OPTION_STRING, .group = "Restore", .hint = "DIR",
@@ -171,6 +173,14 @@ static void print_consul_data(const struct restored *r)
                COUNTED(r->consul_tokens));
 }
 
+static void print_users(const struct database *database)
+{
+    char notice[ACCESS_NOTICE_SIZE];
+    access_notice(database, mem_system(), notice);
+    if (notice[0] != '\0')
+        puts(notice);
+}
+
 static void print_passwords(const struct restored *r, bool has_hash)
 {
     bool replaced = has_hash && r->has_root;
@@ -234,6 +244,7 @@ static enum exit_code restore(const struct database *database, const struct opti
         printf(" and %" PRIu64 " znode%s", COUNTED(restored.znodes));
     print_safely(stdout, " into %s, at revision %" PRId64 ".\n", directory, restored.revision);
     print_consul_data(&restored);
+    print_users(database);
     print_passwords(&restored, change.root_hash != NULL);
     if (restored.compressed)
         puts("Values are compressed. Restore all members with the same --value-compression.");

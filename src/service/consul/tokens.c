@@ -1,6 +1,8 @@
 /* ACL tokens, each of which is another credential of a user. Their rows are ordered by the hash of
  * the secret. Each token also has two derived rows, which order all tokens and those of one user by
  * ID. Their key is the service's number, a scope, the ID and the hash. */
+#include "service/consul/tokens.h"
+
 #include "service/consul/mutation.h"
 
 #define TOKENS_MAX 100000u
@@ -64,11 +66,20 @@ bool consul_token_with_id(const struct machine *machine, struct bytes id,
     return token_from(machine, BYTES_EMPTY, id, false, ret_token) && bytes_equal(ret_token->id, id);
 }
 
+static void token_put(struct mutation *m, struct consul_token token)
+{
+    struct row_key key;
+    struct codec c = mutation_encoder(m);
+    code_consul_token(&c, &token);
+    mutation_put_encoded(m, key_of(&key, ROW_TOKEN, token.hash));
+    token_index(m->machine, &token, true);
+    m->changed = true;
+}
+
 enum refusal token_apply_add(struct mutation *m, const struct command *command)
 {
     struct consul_token token = *CONSUL_COMMAND(command)->token;
     struct consul_token other;
-    struct row_key key;
     if (users_find(&m->machine->users, token.user) == NULL)
         return REFUSAL_USER_NOT_FOUND;
     if (consul_token(m->machine, token.hash, &other) ||
@@ -76,11 +87,7 @@ enum refusal token_apply_add(struct mutation *m, const struct command *command)
         return REFUSAL_CONSUL_EXISTS;
     if (rows_of_type(m->machine, ROW_TOKEN) >= TOKENS_MAX)
         return REFUSAL_NO_SPACE;
-    struct codec c = mutation_encoder(m);
-    code_consul_token(&c, &token);
-    mutation_put_encoded(m, key_of(&key, ROW_TOKEN, token.hash));
-    token_index(m->machine, &token, true);
-    m->changed = true;
+    token_put(m, token);
     return REFUSAL_NONE;
 }
 
@@ -108,4 +115,18 @@ void tokens_remove_user(struct machine *machine, struct bytes user)
     while (user.size > 0 && consul_token_after(machine, user, BYTES_EMPTY, &token))
         token_remove(&m, &token);
     mutation_end(&m);
+}
+
+void consul_replace_tokens(struct machine *machine, const struct machine *other)
+{
+    struct mutation m = mutation_begin(machine);
+    struct consul_token token;
+    while (consul_token_after(machine, BYTES_EMPTY, BYTES_EMPTY, &token))
+        token_remove(&m, &token);
+    for (struct consul_cursor cursor = consul_tokens(other); consul_tokens_next(&cursor, &token);)
+        token_put(&m, token);
+    mutation_end(&m);
+    /* At an earlier version, a backup would omit the rows. */
+    if (m.changed && machine->era.cluster_version < CONSUL_CLUSTER_VERSION)
+        machine->era.cluster_version = CONSUL_CLUSTER_VERSION;
 }
