@@ -24,7 +24,8 @@ static const struct option flags[] = {
     {"ssh", OPTION_BOOL, .group = "Hosts",
      .help = "also install the hosts' folders, with your ssh, scp and the hosts' sudo"},
     {"force", OPTION_BOOL,
-     .help = "with --ssh: like --overwrite, and also restart members that the quorum needs"},
+     .help = "with --ssh: like --overwrite, and also restart members that the quorum needs, or "
+             "restore a snapshot from before a shard split"},
     {"restore", OPTION_STRING, .group = "Restore", .hint = "FILE",
      .help = "with --ssh: stop all members, and replace their data with this snapshot"},
     {"bump-revision", OPTION_NUMBER, .preset = "0", .maximum = INT64_MAX / 2,

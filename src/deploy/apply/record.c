@@ -5,6 +5,8 @@
  *     member URL                this host has been a listed member
  *     stamp HEX                 this directory has had these settings
  *     applied NUMBER HASH       it knows the record of applied descriptions up to this entry
+ *     moved "PREFIX"            the cluster has given this prefix to another shard
+ *     received "PREFIX"         it has received this prefix from another shard
  *     archiver HOST             the archiver was installed there
  *     restore REVISION          a restore has begun, which starts at this revision
  *     restoring REVISION        it may have replaced a host's data

@@ -12,6 +12,7 @@
 #include "backup/unwrap.h"
 #include "deploy/apply/checkout.h"
 #include "deploy/apply/copies.h"
+#include "deploy/apply/moves.h"
 #include "deploy/apply/remote.h"
 #include "deploy/apply/rollout.h"
 #include "deploy/apply/ssh.h"
@@ -294,6 +295,7 @@ static bool prepare(struct restore *r)
     *before = apply->view; /* later rounds must not remember the old cluster */
     bool good = verify(r) && read_record(r) && lock_hosts(r) && survey(r) && choose_revision(r) &&
                 check_hosts(r);
+    good = good && moves_allow_restore(apply, r->request->file, r->had_quorum, &r->warnings);
     apply->view = *before;
     if (!good || !checkout_allows(apply))
         return false;

@@ -1,5 +1,6 @@
 /* The rounds of `synod apply`, and how a run ends (apply.h). */
 #include "deploy/apply/checkout.h"
+#include "deploy/apply/moves.h"
 
 #define POLL_MS 100
 #define QUIET_MS 2000 /* a shorter wait is not announced */
@@ -84,7 +85,7 @@ static enum round remember(struct apply *apply, enum record_state record, uint64
                 ", as after a restore. Make sure that no member of the old cluster runs.\n",
                 recorded_id, apply->cluster_id);
     known = known || record_cluster(apply);
-    if (known && record_members(apply) && record_stamp(apply))
+    if (known && record_members(apply) && record_stamp(apply) && moves_record(apply))
         return ROUND_OK;
     if (!known && record == RECORD_REQUESTED)
         return ROUND_FAILED;
