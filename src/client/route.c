@@ -187,6 +187,8 @@ static const char *learn(struct synod_cluster *source, const Synod__V1__ShardRes
     if (move == NULL || move->phase < SYNOD__V1__SHARD_RECORD__PHASE__MOVED ||
         !bytes_begin(keys, bytes_wire(move->prefix)) || move->proof.len > PROOF_MAX)
         return spans;
+    if (move->endpoints[0] == '\0')
+        return GRPC_PREFIX_UNCONFIRMED;
     struct synod_cluster *known = next_hop(source, keys);
     if (known == NULL)
         return add_target(source, move);

@@ -77,6 +77,15 @@ static void add_receiving(json_t *warnings, const struct shard *own)
                     : "If `synod shard split` was interrupted, run it again.");
 }
 
+static void add_unconfirmed(json_t *warnings, const struct shard *move)
+{
+    add_warning(warnings, "unconfirmed move",
+                json_sprintf("this cluster was restored or recovered, and no longer refers clients "
+                             "to cluster %" PRIx64 " for a moved prefix",
+                             move->cluster),
+                "Unless this is a test copy, run `synod shard repair PREFIX --to TARGET`.");
+}
+
 json_t *shards_document(struct machine *machine)
 {
     struct shard shard;
@@ -96,6 +105,8 @@ json_t *shards_document(struct machine *machine)
     for (uint32_t i = 0; shard_move_at(machine, i, &shard); i++) {
         json_array_append_new(moves, record_of(&shard, hidden));
         undropped += shard.phase == SHARD_MOVED;
+        if (shard.phase != SHARD_FROZEN && shard.endpoints.size == 0)
+            add_unconfirmed(warnings, &shard);
     }
     if (undropped > 0)
         add_warning(warnings, "not dropped",

@@ -27,6 +27,8 @@ void identity_refresh(struct proxy *proxy)
         return;
     /* Open connections still carry the previous name. */
     upstream_reconnect(proxy->route.cluster, "the proxy's certificate has a new name");
+    if (proxy->route.target.upstream != NULL)
+        upstream_reconnect(proxy->route.target.upstream, "the proxy's certificate has a new name");
     if (proxy->route.etcd != NULL)
         upstream_reconnect(proxy->route.etcd, "the proxy's certificate has a new name");
 }

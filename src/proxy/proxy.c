@@ -147,6 +147,11 @@ static bool check_config(const struct proxy *proxy, struct text *error)
     if (config->etcd.count > 0 && config->prefix.size > 0)
         return text_fail(
             error, "--from-etcd and --prefix are mutually exclusive: an import moves all keys");
+    if (config->target.count > 0 && !upstream_check(proxy, config->target, error))
+        return text_fail(error, " (--to)");
+    if (config->etcd.count > 0 && config->target.count > 0)
+        return text_fail(error, "--from-etcd and --to are mutually exclusive: list the target of "
+                                "an import in --endpoints");
     if (config->prefix.size > FENCE_PREFIX_MAX)
         return text_fail(error, "--prefix may have at most %u bytes", FENCE_PREFIX_MAX);
     if (config->listen.count == 0)

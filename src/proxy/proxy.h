@@ -22,6 +22,7 @@ struct proxy_config {
     struct log *log;
     struct proxy_urls endpoints; /* the members of the cluster */
     struct proxy_urls etcd; /* --from-etcd: gets the calls until its import is done; may be empty */
+    struct proxy_urls target; /* --to: has received the prefix, or will; may be empty */
     struct net_tls_config endpoints_tls;
     /* The proxy follows this key prefix when it moves to another cluster. If it is empty, the proxy
      * follows only a move of all keys. */

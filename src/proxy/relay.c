@@ -86,7 +86,7 @@ static void relay_start(struct relay *relay)
             (struct grpc_field){GRPC_SCOPE_FIELD, bytes_text(proxy->scope), false};
     if (relay->call->stream.old_etcd_client) /* it may list the members without a login */
         relay->out.fields[2] = (struct grpc_field){"client-api-version", bytes_text("3.4"), false};
-    if (lane == NULL || proxy->route.arriving ||
+    if (lane == NULL || route_holds_calls(&proxy->route) ||
         !grpc_call_start(&relay->out, lane, relay->method->path, 0,
                          method->duplex && !relay->half_closed)) {
         relay_wait(relay);
@@ -149,9 +149,7 @@ static void relay_resume(struct relay *relay)
     else if (moved && streaming)
         relay_fail(relay, "the keys have moved to another cluster", "call again");
     else if (!moved && ready && relay->refusal == REFUSAL_PREFIX_MOVED)
-        call_fail_text(relay->call, GRPC_FAILED_PRECONDITION,
-                       GRPC_PREFIX_MOVED_HEAD ": this proxy does not follow it; use a proxy whose "
-                                              "--prefix is the moved prefix in `synod shard list`");
+        call_fail_text(relay->call, GRPC_FAILED_PRECONDITION, route_why_not_followed(route));
     else if (!moved && relay->refusal != REFUSAL_NONE && now >= relay->deadline_ms)
         call_refuse(relay->call, relay->refusal);
     else if (now + (no_member ? DIAGNOSIS_MS : 0) >= relay->deadline_ms)

@@ -7,7 +7,7 @@
 
 #include <synod_shard.pb-c.h>
 
-#define POLL_MS 100 /* between rounds, while an etcd gets the calls */
+#define POLL_MS 100 /* between rounds, while the route waits for a change */
 #define HURRY_MS 200
 #define RETRY_MS 50
 #define RETIRED_MS 5000
@@ -34,6 +34,28 @@ static bool flags_swapped(const struct route *route)
     return route->etcd != NULL && route->cluster->active->kind == SERVER_ETCD;
 }
 
+/* A source that was never restored knows of every move, so it can do without a silent target. */
+static bool awaits_target(const struct route *route)
+{
+    const struct target_query *target = &route->target;
+    if (target->upstream == NULL || route->changes > 0 || target->answer == TARGET_LACKS_PREFIX)
+        return false;
+    return !route->source_never_restored || !target_is_silent(target);
+}
+
+bool route_holds_calls(const struct route *route)
+{
+    return route->arriving || awaits_target(route);
+}
+
+const char *route_why_not_followed(const struct route *route)
+{
+    if (route->unconfirmed)
+        return GRPC_PREFIX_UNCONFIRMED;
+    return GRPC_PREFIX_MOVED_HEAD ": this proxy does not follow it; use a proxy whose --prefix is "
+                                  "the moved prefix in `synod shard list`";
+}
+
 const char *route_problem(const struct route *route)
 {
     if (flags_swapped(route))
@@ -42,6 +64,11 @@ const char *route_problem(const struct route *route)
         return upstream_problem(route->cluster);
     if (route->etcd != NULL && !upstream_healthy(route->etcd))
         return upstream_problem(route->etcd);
+    if (awaits_target(route))
+        return "the cluster in --to has not answered whether it has received the prefix: start it, "
+               "or correct --to";
+    if (route->unconfirmed)
+        return GRPC_PREFIX_UNCONFIRMED;
     return route->arriving ? "the prefix has moved to a cluster that does not serve it yet" : NULL;
 }
 
@@ -56,6 +83,18 @@ static void retire(struct route *route, struct upstream *upstream)
     route->changes++;
 }
 
+/* Takes ownership of `target`. Calls wait until a round has shown that it serves the prefix. */
+static void switch_to(struct route *route, struct upstream *target, struct bytes moved_prefix)
+{
+    grpc_call_cancel(&route->call);
+    sources_add(&route->sources, route->cluster, moved_prefix, target);
+    retire(route, route->cluster);
+    route->cluster = target;
+    route->arriving = true;
+    route->activating = route->unconfirmed = route->warned = false;
+    route->retry_ms = 0;
+}
+
 static void log_move(struct route *route, enum log_level level, const char *message,
                      const Synod__V1__ShardRecord *move)
 {
@@ -66,38 +105,70 @@ static void log_move(struct route *route, enum log_level level, const char *mess
     proxy_log(route->proxy, level, message, line);
 }
 
-static void follow(struct route *route, const Synod__V1__ShardRecord *move, struct arena *arena)
+/* NULL: the record's endpoints cannot be used, and that has been logged. */
+static struct upstream *open_recorded(struct route *route, const Synod__V1__ShardRecord *move,
+                                      struct arena *arena)
 {
     const char *names[PROXY_ENDPOINTS_MAX];
     struct proxy_urls endpoints = {names, 0};
     char buffer[8];
     struct text ignored = text_of(buffer, sizeof buffer);
     for (struct bytes rest = bytes_text(move->endpoints);
-         rest.size > 0 && endpoints.count < PROXY_ENDPOINTS_MAX;) {
-        struct bytes name = bytes_cut(&rest, ',');
-        char *copy = arena_alloc(arena, name.size + 1);
-        (void)bytes_to_string(name, copy, name.size + 1);
-        names[endpoints.count++] = copy;
-    }
-    if (!upstream_check(route->proxy, endpoints, &ignored) || move->proof.len > ROUTE_PROOF_MAX ||
-        !upstream_as_secure(route->cluster, endpoints)) {
-        if (!route->warned)
-            log_move(route, LOG_ERROR,
-                     "the prefix has moved to endpoints that are invalid, lack TLS, or are this "
-                     "proxy's own; correct them with synod shard split, or set --endpoints to them",
-                     move);
-        route->warned = true;
+         rest.size > 0 && endpoints.count < PROXY_ENDPOINTS_MAX;)
+        names[endpoints.count++] = arena_string(arena, bytes_cut(&rest, ','));
+    route->unconfirmed = endpoints.count == 0;
+    if (upstream_check(route->proxy, endpoints, &ignored) &&
+        upstream_as_secure(route->cluster, endpoints))
+        return upstream_open(route->proxy, endpoints, move->cluster);
+    if (!route->warned && route->unconfirmed)
+        log_move(route, LOG_ERROR, GRPC_PREFIX_UNCONFIRMED, move);
+    else if (!route->warned)
+        log_move(route, LOG_ERROR,
+                 "the prefix has moved to endpoints that are invalid, lack TLS, or are this "
+                 "proxy's own; correct them with synod shard split, or set --to",
+                 move);
+    route->warned = true;
+    return NULL;
+}
+
+/* The operator's endpoints for the target come before the recorded ones. */
+static void follow(struct route *route, const Synod__V1__ShardRecord *move, struct arena *arena)
+{
+    if (move->proof.len > ROUTE_PROOF_MAX)
         return;
-    }
+    struct upstream *target = target_is_cluster(&route->target, move->cluster)
+                                  ? target_take(&route->target)
+                                  : open_recorded(route, move, arena);
+    if (target == NULL)
+        return;
     log_move(route, LOG_INFO, "the prefix has moved; following it", move);
-    sources_add(&route->sources, route->cluster, move);
-    retire(route, route->cluster);
-    route->cluster = upstream_open(route->proxy, endpoints, move->cluster);
-    route->arriving = true;
-    route->warned = false;
+    switch_to(route, target, bytes_of(move->prefix.data, move->prefix.len));
     route->activation = (struct activation){move->revision, move->has_compaction_key,
                                             .proof_size = move->proof.len};
     (void)bytes_copy(route->activation.proof, bytes_of(move->proof.data, move->proof.len));
+}
+
+/* Changes to the cluster in --to once that has the prefix, whatever the current one says. */
+static void heed_target(struct route *route)
+{
+    struct target_query *target = &route->target;
+    bool connected = upstream_connected(route->cluster);
+    if (connected != route->source_connected) {
+        target_ask_again(target);
+        route->source_never_restored = false;
+        (void)route_ask(route);
+    }
+    route->source_connected = connected;
+    target_maintain(target);
+    if (target->answer != TARGET_HAS_PREFIX)
+        return;
+    if (route->cluster->named && target_is_cluster(target, route->cluster->cluster)) {
+        target_close(target);
+        return;
+    }
+    proxy_log(route->proxy, LOG_INFO, "the cluster in --to has the prefix; using it", "");
+    struct bytes moved = bytes_of(route->proxy->config.prefix.data, target->prefix_size);
+    switch_to(route, target_take(target), moved);
 }
 
 /* etcd's ID is unknown while it is down, or requires a user. */
@@ -127,7 +198,8 @@ static void leave_etcd(struct route *route)
 /* A cluster with the right ID may have lost its data, and would then serve an empty prefix. */
 static void arrive(struct route *route, const Synod__V1__ShardRecord *own)
 {
-    if (own != NULL) {
+    if (own != NULL &&
+        bytes_begin(route->proxy->config.prefix, bytes_of(own->prefix.data, own->prefix.len))) {
         route->arriving = route->activating =
             own->phase == SYNOD__V1__SHARD_RECORD__PHASE__RECEIVING;
         return;
@@ -136,8 +208,7 @@ static void arrive(struct route *route, const Synod__V1__ShardRecord *own)
         proxy_log(
             route->proxy, LOG_ERROR,
             "the cluster to which the prefix has moved does not have it; restore that cluster "
-            "from a backup that was taken after the move, run synod shard split again, and restart "
-            "this proxy",
+            "from a backup that was taken after the move, and run synod shard split again",
             "");
     route->warned = true;
     route->retry_ms = proxy_now(route->proxy) + POLL_MS;
@@ -156,6 +227,8 @@ static void handle_response(struct route *route)
     } else {
         if (route->etcd != NULL)
             leave_etcd(route);
+        route->source_never_restored = response->never_restored;
+        route->unconfirmed = false;
         if (route->arriving)
             arrive(route, response->own);
         if (response->n_moves > 0 &&
@@ -215,7 +288,7 @@ static bool round_due(const struct route *route)
         return false;
     return route->arriving || route->rounds_done < route->rounds_wanted ||
            (now < route->hurry_ms && now >= route->begun_ms + PROXY_TICK_FAST_MS) ||
-           (route->etcd != NULL && now >= route->begun_ms + POLL_MS);
+           ((route->etcd != NULL || route->unconfirmed) && now >= route->begun_ms + POLL_MS);
 }
 
 void route_maintain(struct route *route)
@@ -224,6 +297,10 @@ void route_maintain(struct route *route)
         route->answered = false;
         handle_response(route);
     }
+    if (route->target.upstream != NULL)
+        heed_target(route);
+    /* A target may come back from a restore without the prefix. */
+    route->arriving |= !list_empty(&route->sources) && !upstream_connected(route->cluster);
     upstream_maintain(route->cluster);
     sources_maintain(&route->sources);
     if (route->etcd != NULL)
@@ -254,6 +331,8 @@ void route_open(struct route *route, struct proxy *proxy)
     route->call.on_message = on_message;
     route->call.on_end = on_end;
     route->cluster = upstream_open(proxy, proxy->config.endpoints, 0);
+    if (proxy->config.target.count > 0)
+        target_open(&route->target, proxy);
     if (proxy->config.etcd.count > 0)
         route->etcd = upstream_open(proxy, proxy->config.etcd, 0);
 }
@@ -263,6 +342,7 @@ void route_close(struct route *route)
     grpc_call_release(&route->call);
     buffer_release(&route->response);
     sources_close(&route->sources);
+    target_close(&route->target);
     list_each (at, &route->retired)
         upstream_close(container_of(at, struct upstream, link));
     if (route->etcd != NULL)

@@ -3,11 +3,15 @@
  * switches from an etcd to the cluster that has imported it.
  *
  * It learns this in *rounds*. Each asks `cluster` where the prefix is, with one linearizable
- * Shard/Locate, so the answer holds for every call that arrived before the round began. */
+ * Shard/Locate, so the answer holds for every call that arrived before the round began.
+ *
+ * A restored source may have forgotten the move. So with --to, the route also asks the target
+ * (target.h), and the source gets no call until the target has answered. */
 #ifndef SYNOD_PROXY_ROUTE_H
 #define SYNOD_PROXY_ROUTE_H
 
 #include "proxy/source.h"
+#include "proxy/target.h"
 
 #define ROUTE_PROOF_MAX 64
 
@@ -17,10 +21,16 @@ struct route {
     struct upstream *etcd; /* gets the calls until `cluster` has taken over; or NULL */
     struct list retired;   /* upstreams that are finishing their calls */
     struct list sources;   /* clusters that the prefix has left */
-    uint64_t changes;      /* how often the calls have switched to another cluster */
+    struct target_query target;
+    uint64_t changes; /* how often the calls have switched to another cluster */
 
     /* `cluster` is the target of a move, and has not yet confirmed that it serves the prefix. */
     bool arriving;
+    bool unconfirmed; /* `cluster` has given up the prefix, but names no target */
+    /* Both are about `cluster` since the proxy last had no connection to it, as during a restore.
+     */
+    bool source_connected;
+    bool source_never_restored;
     bool warned; /* the current problem has been logged */
     /* The source's proof that it has committed the move, and the values that the proof covers. The
      * proxy presents them to the target, in case the command that drove the move has died. */
@@ -55,6 +65,10 @@ struct upstream *route_upstream(const struct route *route);
 uint64_t route_ask(struct route *route);
 /* A write was refused because a move is about to finish. Makes rounds frequent for a while. */
 void route_hurry(struct route *route);
+/* Must calls wait, because the owner of the prefix is not known? */
+bool route_holds_calls(const struct route *route);
+/* The error for a call whose keys have moved, although the route has stayed. */
+const char *route_why_not_followed(const struct route *route);
 /* Why calls cannot be served at present; NULL if they can. */
 const char *route_problem(const struct route *route);
 

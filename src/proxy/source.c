@@ -5,6 +5,8 @@
 #include "front/grpc/encoding.h"
 #include "service/shard/command.h"
 
+#include <synod_shard.pb-c.h>
+
 #define SOURCES_MAX 8U /* the latest, in a chain of moves */
 #define ASK_EVERY_MS 1000U
 #define TIMEOUT_MS 2000U
@@ -117,8 +119,15 @@ static void source_close(struct source *source)
     mem_free(source->proxy->mem, source, sizeof *source);
 }
 
-void sources_add(struct list *sources, const struct upstream *left,
-                 const Synod__V1__ShardRecord *move)
+static void list_urls(const struct upstream *upstream, char ret_urls[SHARD_ENDPOINTS_MAX])
+{
+    struct text list = text_of(ret_urls, SHARD_ENDPOINTS_MAX);
+    for (size_t i = 0; i < upstream->listed_count; i++)
+        text_print(&list, "%s%s", i > 0 ? "," : "", upstream->listed[i].url);
+}
+
+void sources_add(struct list *sources, const struct upstream *left, struct bytes prefix,
+                 const struct upstream *target)
 {
     size_t count = 0;
     list_each (at, sources)
@@ -126,15 +135,13 @@ void sources_add(struct list *sources, const struct upstream *left,
     if (count == SOURCES_MAX)
         source_close(container_of(sources->next, struct source, link));
     struct source *source = mem_zero(left->proxy->mem, sizeof *source);
-    char urls[SHARD_ENDPOINTS_MAX];
-    struct text list = text_of(urls, sizeof urls);
+    char from[SHARD_ENDPOINTS_MAX], to[SHARD_ENDPOINTS_MAX];
     struct text repair = text_of(source->repair, sizeof source->repair);
-    for (size_t i = 0; i < left->listed_count; i++) {
+    for (size_t i = 0; i < left->listed_count; i++)
         source->endpoints[i] = left->listed[i].endpoint;
-        text_print(&list, "%s%s", i > 0 ? "," : "", left->listed[i].url);
-    }
-    shard_repair_command(&repair, bytes_of(move->prefix.data, move->prefix.len), urls,
-                         move->endpoints);
+    list_urls(left, from);
+    list_urls(target, to);
+    shard_repair_command(&repair, prefix, from, to);
     source->proxy = left->proxy;
     source->connection.endpoints = source->endpoints;
     source->connection.endpoints_count = left->listed_count;

@@ -5,11 +5,9 @@
 
 #include "proxy/upstream.h"
 
-#include <synod_shard.pb-c.h>
-
-/* Adds the cluster that the route is leaving because of this move. */
-void sources_add(struct list *sources, const struct upstream *left,
-                 const Synod__V1__ShardRecord *move);
+/* Adds the cluster that the route is leaving, because `prefix` has moved to `target`. */
+void sources_add(struct list *sources, const struct upstream *left, struct bytes prefix,
+                 const struct upstream *target);
 /* Sends the queries that are due. */
 void sources_maintain(struct list *sources);
 /* Has one of them recently answered that it serves the prefix? */

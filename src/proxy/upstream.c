@@ -396,6 +396,14 @@ bool upstream_tried(const struct upstream *upstream)
     return active->answered_ms != 0 || backend_lost(active) || backend_late(active);
 }
 
+bool upstream_connected(const struct upstream *upstream)
+{
+    bool connected = false;
+    for (size_t i = 0; i < upstream->backends_count; i++)
+        connected |= backend_usable(upstream->backends[i]);
+    return connected;
+}
+
 bool upstream_healthy(const struct upstream *upstream)
 {
     return backend_healthy(upstream->active);

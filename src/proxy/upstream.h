@@ -103,6 +103,8 @@ struct grpc_connection *upstream_lane(struct upstream *upstream, enum lane lane)
 bool upstream_streams_full(const struct upstream *upstream);
 /* Returns whether the member in use has answered a probe, is lost, or is late. */
 bool upstream_tried(const struct upstream *upstream);
+/* Is any member connected, and usable? */
+bool upstream_connected(const struct upstream *upstream);
 /* Has the member in use recently answered a linearizable read? */
 bool upstream_healthy(const struct upstream *upstream);
 /* Why it is not healthy. */

@@ -145,7 +145,8 @@ static void print_move(FILE *out, const struct undo_shards *shards, const struct
             ".\nTo undo its keys, run this with --as-of or --revision:\n",
             move->cluster);
     print_shell_word(out, "  synod undo ", keys);
-    print_shell_word(out, " --endpoints ", move->endpoints);
+    print_shell_word(out, " --endpoints ",
+                     move->endpoints.size > 0 ? move->endpoints : bytes_text("TARGET"));
     fputc('\n', out);
 }
 

@@ -20,6 +20,9 @@ static const struct option flags[] = {
              "every address of a host name"},
     {"prefix", OPTION_STRING, .hint = "PREFIX",
      .help = "follow this prefix when synod shard split moves it to another cluster"},
+    {"to", OPTION_LIST, .hint = "HOST:PORT,...",
+     .help = "the target of that split; once it has the prefix, the proxy uses it, even if "
+             "--endpoints is down or was restored to before the split"},
     {"from-etcd", OPTION_LIST, .hint = "HOST:PORT,...",
      .help = "forward to this etcd until synod import --live has moved its keys to --endpoints"},
     {"cacert", OPTION_STRING, .hint = "FILE",
@@ -82,7 +85,7 @@ static const struct options_spec spec = {
         "Exit codes: 0 after SIGTERM or SIGINT, 1 cannot start, 2 usage.\n",
     .examples = "  synod proxy --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379\n"
                 "  synod proxy --endpoints 10.0.0.1:2379 --prefix /registry/events/ \\\n"
-                "      --listen-client-urls http://127.0.0.1:2479\n"
+                "      --to 10.0.1.1:2379 --listen-client-urls http://127.0.0.1:2479\n"
                 "  synod proxy --endpoints 10.0.0.1:2379 --from-etcd 10.0.0.7:2379,10.0.0.8:2379\n",
     .env_prefix = "SYNOD_",
     .tables = {flags, proxy_etcd_flags},
@@ -119,6 +122,7 @@ static struct proxy_config config_of(const struct options *options, struct proce
         .log = &process->log,
         .endpoints = urls_of(options, "endpoints"),
         .etcd = urls_of(options, "from-etcd"),
+        .target = urls_of(options, "to"),
         .prefix = bytes_text(options_string(options, "prefix")),
         .endpoints_tls = {.trusted = options_file(options, "cacert"),
                           .certificate = options_file(options, "cert"),

@@ -8,6 +8,7 @@
  * A target has one record, its *own*, of the prefix that it receives. A source has a record for
  * each prefix that it gives up, its *moves*. */
 #include "front/synod/internal.h"
+#include "replica/feed.h"
 #include "service/shard/command.h"
 #include "store/import_leases.h"
 
@@ -90,6 +91,7 @@ static void reply_view(struct call *call, const struct view *view)
     struct bytes asked = bytes_of(view->prefix, view->prefix_size);
     response.moves = moves;
     response.disk_full = front_status(call->front)->journal.full;
+    response.never_restored = replica_generation(call->front->replica) == 0;
     if (shard_own(machine, &shard)) {
         response.own = view->anonymous && !bytes_begin(asked, shard.prefix)
                            ? placeholder(call, asked, shard.phase)

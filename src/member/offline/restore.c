@@ -97,6 +97,7 @@ static struct machine *machine_of(const struct database *database,
                                        .compressed = store_compression_enabled(store),
                                        .has_root = has_root};
         shard_referrals(machine, ret_found->referrals);
+        shard_forget_endpoints(machine);
         return machine;
     }
     machine_free(machine);

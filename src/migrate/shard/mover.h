@@ -153,6 +153,10 @@ size_t mover_copy_leases(struct mover *m);
 
 /* The source's record that covers the prefix, once no freeze holds; or NULL. */
 const Synod__V1__ShardRecord *mover_settled_move(struct mover *m);
+/* Does the source's record lack the target's ID or endpoints? */
+bool mover_must_redirect(const struct mover *m, const Synod__V1__ShardRecord *move);
+/* Records them. `source_id` is the one in the target's record. */
+void mover_redirect(struct mover *m, uint64_t source_id);
 
 /* `synod shard split --check`, after mover_identify. Prints the outcome. */
 enum exit_code split_check(struct mover *m);

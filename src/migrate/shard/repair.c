@@ -2,7 +2,8 @@
  *
  * The target's history continues, because the move was final. A source that has forgotten the move,
  * for example after a restore, goes through FREEZE and COMMIT again, and nothing is copied. Its
- * keys stay until they are dropped. */
+ * keys stay until they are dropped. A source that remembers the move gets the target's endpoints.
+ */
 #include "migrate/shard/mover.h"
 
 #include <unistd.h>
@@ -90,6 +91,8 @@ static void repair_prefix(struct repair *r, bool force)
     if (move != NULL) {
         /* The target is active, so this changes nothing. It accepts only its own move's proof. */
         (void)mover_insist(m, m->target, &rpc_shard_activate, &move->base);
+        if (mover_good(m) && mover_must_redirect(m, move))
+            mover_redirect(m, source_id);
         return;
     }
     const Synod__V1__ShardResponse *source = session_response(m->source);

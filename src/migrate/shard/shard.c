@@ -64,10 +64,9 @@ static enum exit_code split(struct mover *mover, const char *const *local, size_
     if (mover->import.check.only)
         return split_check(mover);
     mover_check_local_keys(mover);
-    return mover_run(mover, "The target now serves the prefix. Take new backups of both clusters: "
-                            "restoring an older\nbackup of the source would give the prefix two "
-                            "owners. Then delete the source's old\ncopy with `synod shard drop "
-                            "PREFIX`.\n");
+    return mover_run(mover, "The target now serves the prefix. Take new backups of both clusters, "
+                            "and run `synod apply`\nfor each if you use it. Then delete the "
+                            "source's old copy with `synod shard drop PREFIX`.\n");
 }
 
 static enum exit_code with_target(struct session *source, const struct options *options,
@@ -136,6 +135,10 @@ static enum exit_code check_target_active(const struct options *options,
                                           const Synod__V1__ShardRecord *move)
 {
     struct session target;
+    if (move->endpoints[0] == '\0') {
+        (void)fputs("synod shard: nothing was deleted: " GRPC_PREFIX_UNCONFIRMED "\n", stderr);
+        return EXIT_CODE_FAILED;
+    }
     enum exit_code code = shard_open_target(&target, options, move->endpoints, NULL, false);
     if (code != EXIT_CODE_OK)
         return code;

@@ -35,9 +35,22 @@ static void refuse_other_target(struct mover *m, const Synod__V1__ShardRecord *m
 {
     import_fail(&m->import, EXIT_CODE_FAILED,
                 "the prefix \"%.*s\" has already moved to another target, cluster %" PRIx64
-                " at %s: see `synod shard list`",
+                ": see `synod shard list`",
                 (int)move->prefix.len, move->prefix.len > 0 ? (const char *)move->prefix.data : "",
-                move->cluster, move->endpoints);
+                move->cluster);
+}
+
+bool mover_must_redirect(const struct mover *m, const Synod__V1__ShardRecord *move)
+{
+    return move->cluster != m->target_id || strcmp(move->endpoints, m->endpoints) != 0;
+}
+
+void mover_redirect(struct mover *m, uint64_t source_id)
+{
+    (void)mover_receive(m, source_id); /* for the ticket */
+    Synod__V1__ShardRecord request = mover_naming_target(m);
+    if (mover_insist(m, m->source, &rpc_redirect, &request.base) != NULL && !m->target->json)
+        print_safely(stdout, "The source now refers clients to %s.\n", m->endpoints);
 }
 
 /* The target accepts the record's proof only if it has the record's ticket. That identifies it,
@@ -56,18 +69,16 @@ static void finish_committed(struct mover *m, const Synod__V1__ShardRecord *move
         return;
     }
     uint64_t source_id = target->own->cluster;
-    bool redirects = move->cluster != m->target_id || strcmp(move->endpoints, m->endpoints) != 0;
+    bool redirects = mover_must_redirect(m, move);
     activate(m, move);
     if (m->import.code == EXIT_CODE_FAILED && m->copier.failure.error == ERROR_NOT_THE_TARGET) {
         copier_forget_failure(&m->copier);
         refuse_other_target(m, move);
     }
-    if (redirects || m->local_keys_count > 0)
+    if (redirects)
+        mover_redirect(m, source_id);
+    else if (m->local_keys_count > 0)
         (void)mover_receive(m, source_id);
-    Synod__V1__ShardRecord request = mover_naming_target(m);
-    if (redirects && mover_insist(m, m->source, &rpc_redirect, &request.base) != NULL &&
-        !m->target->json)
-        print_safely(stdout, "The source now refers clients to %s.\n", m->endpoints);
 }
 
 /* --- Up to COMMIT ----------------------------------------------------------------------------- */
@@ -207,10 +218,10 @@ enum exit_code split_check(struct mover *m)
     struct import *import = &m->import;
     const Synod__V1__ShardRecord *move = move_in(mover_locate(m, m->source));
     if (move != NULL) {
-        check_finding(
-            import, FINDING_PROBLEM, "moved",
-            "the prefix %s has already moved, or is moving, to %s: see `synod shard list`",
-            check_name(bytes_pb(move->prefix)).text, move->endpoints);
+        check_finding(import, FINDING_PROBLEM, "moved",
+                      "the prefix %s has already moved, or is moving, to cluster %" PRIx64
+                      ": see `synod shard list`",
+                      check_name(bytes_pb(move->prefix)).text, move->cluster);
     } else {
         mover_check_local_keys(m);
         check_source(m);

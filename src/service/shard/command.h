@@ -76,7 +76,7 @@ struct shard {
     bool from_etcd;          /* etcd cannot record a move, so ACTIVATE here commits it */
     struct bytes local_keys; /* outside the prefix, each written by buffer_sized */
     /* Only at a source. */
-    struct bytes endpoints; /* of the target, separated by commas */
+    struct bytes endpoints; /* of the target, separated by commas; see shard_forget_endpoints */
     uint64_t thaw_ms;       /* when a freeze times out, in replicated time (machine/clock.h) */
 };
 
@@ -136,8 +136,11 @@ enum refusal shard_check_move(const struct machine *machine, struct bytes prefix
     "clients return: later splits are forgotten, which gives a moved prefix two owners"
 
 #define SHARD_REFERRALS_SIZE 3072U
-/* The warning for restored or recovered data that names the targets of its moves. It is empty if
- * there are none. */
+/* Restored or recovered data may be a test copy, whose clients must not reach a live target. So it
+ * keeps refusing its moved prefixes, but has no endpoints for them until a REDIRECT confirms them.
+ */
+void shard_forget_endpoints(struct machine *machine);
+/* The warning that says so, with the command for each move. It is empty if there are none. */
 void shard_referrals(const struct machine *machine, char ret_warning[SHARD_REFERRALS_SIZE]);
 /* Says where a target's prefix was before it arrived, and where its backups are. */
 void shard_origin(struct text *text, const struct shard *own);

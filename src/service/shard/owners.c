@@ -41,14 +41,17 @@ void shard_referrals(const struct machine *machine, char ret_warning[SHARD_REFER
     struct text text = text_of(ret_warning, SHARD_REFERRALS_SIZE - sizeof more);
     struct shard move;
     for (uint32_t i = 0; shard_move_at(machine, i, &move); i++) {
-        text_add(&text, i > 0
-                            ? "; "
-                            : "this data still refers to live clusters, and clients write to them "
-                              "even if this is only a test copy: the prefix ");
+        char target[SHARD_ENDPOINTS_MAX + 1] = "TARGET";
+        if (move.endpoints.size > 0)
+            (void)bytes_to_string(move.endpoints, target, sizeof target);
+        if (i == 0)
+            text_add(&text, "this data refers no client to another shard until you confirm the "
+                            "move; do not confirm it on a test copy");
+        text_add(&text, ". For the prefix ");
         text_json(&text, move.prefix);
-        text_print(&text, " %s to cluster %" PRIx64 " at ",
-                   move.phase == SHARD_FROZEN ? "was moving" : "has moved", move.cluster);
-        text_bytes(&text, move.endpoints);
+        text_print(&text, " in cluster %" PRIx64 ", run `", move.cluster);
+        shard_repair_command(&text, move.prefix, "SOURCE", target);
+        text_add(&text, "`");
     }
     if (text.truncated)
         memcpy(ret_warning + text.size, more, sizeof more);

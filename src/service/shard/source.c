@@ -159,6 +159,15 @@ enum refusal shard_apply_redirect(struct machine *machine, const struct command 
     return REFUSAL_NONE;
 }
 
+void shard_forget_endpoints(struct machine *machine)
+{
+    struct shard move;
+    for (uint32_t i = 0; shard_move_at(machine, i, &move); i++) {
+        move.endpoints = BYTES_EMPTY;
+        shard_store(machine, &move);
+    }
+}
+
 /* A lease goes with its last key. Without a key, it would count as this cluster's again. */
 static void drop_key(struct machine *machine, const struct kv *kv)
 {

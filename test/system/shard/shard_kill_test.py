@@ -233,11 +233,13 @@ def restored(run, check):
     check_fence("both clusters restarted")
     from_backup(move.source, move.source.token)
     from_backup(move.target, move.target.token)
-    check_fence("both restored from backups")
+    move.split().finish()
+    check_fence("both restored from backups, and the move confirmed")
     from_backup(move.target, "another-target")
     move.split().finish()
     check_fence("the target restored with another cluster ID, and the split run again")
     from_backup(move.source, "another-source")
+    move.split().finish()
     check_fence("the source restored with another cluster ID")
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Export, undo, restore, recovery, writes and the status know that a prefix has moved to another cluster."""
+"""Export, undo, restore, writes and the status know that a prefix has moved to another cluster."""
 import json
 import os
 import pathlib
@@ -173,7 +173,7 @@ def wrong_clock(run, check):
 
 
 def copies(run, check):
-    a, b = shards.start(run, 2), shards.start(run)
+    a, b = shards.start(run), shards.start(run)
     put(one(a), KEY)
     split(run, a, b)
     target = id_of(b), b.members[0].client_url
@@ -189,12 +189,6 @@ def copies(run, check):
     a.as_root("snapshot", "save", path := os.path.join(run.folder, "source.db"))
     done = restore(run, run.cluster(1, name="spare"), path)
     check("a restore names the target", all(word in done.stderr for word in (PREFIX, *target)), done)
-    a.settle()
-    a.stop()
-    says(check, "so does a recovery", synod(run, "recover", a.members[0].data, "--force"), 0, PREFIX, *target)
-    a.members[1].start("--force-new-cluster")
-    cluster.wait_until("the forced member is healthy", a.members[1].healthy)
-    check("and --force-new-cluster", target[1] in a.members[1].log_tail(100), a.members[1].log_tail(100))
 
 
 def status(run, check):

@@ -43,7 +43,7 @@ async function served(prefix) {
   if (!prefix.startsWith(mine) && !mine.startsWith(prefix)) return {note: only};
   const root = prefix.length < mine.length ? mine : prefix;
   const away = gone.find(move => root.startsWith(move.raw));
-  if (away) return {note: `The keys under ${decode(away.prefix)} have moved to ${away.endpoints}.`};
+  if (away) return {note: `The keys under ${decode(away.prefix)} have moved to ${away.endpoints || "another cluster"}.`};
   const inside = gone.filter(move => move.raw.startsWith(root));
   return {any: true, moved: inside.map(move => move.raw),
     note: [root != prefix ? only : [], inside.length ? `Moved and not shown: ${inside.map(move => decode(move.prefix)).join(", ")}.` : []].flat().join(" ")};
