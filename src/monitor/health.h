@@ -19,7 +19,7 @@
 #define STUCK_MS 5000 /* for a sync, and for a write */
 #define LAGGING_S 3
 #define WARNINGS_MAX 16
-#define NOTICES_MAX 3
+#define NOTICES_MAX 8
 
 #define MEMBER_BIT(i) ((member_set)1 << (i))
 

@@ -76,10 +76,11 @@ void health_notice(struct cluster_health *health, const char *kind, member_set m
                    const char *format, ...)
 {
     va_list arguments;
-    ensure(health->notices_count < NOTICES_MAX);
     va_start(arguments, format);
-    health->last = &health->notices[health->notices_count++];
-    describe(health->last, kind, members, format, arguments);
+    health->last =
+        health->notices_count < NOTICES_MAX ? &health->notices[health->notices_count++] : NULL;
+    if (health->last != NULL)
+        describe(health->last, kind, members, format, arguments);
     va_end(arguments);
 }
 

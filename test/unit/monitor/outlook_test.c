@@ -320,6 +320,22 @@ static void an_archiver_is_missed_until_it_is_retired(void **state)
     assert_string_equal(notice(), "");
 }
 
+static void all_notices_can_coincide(void **state)
+{
+    const struct report_tls expiring = {TLS_USE_ON, NOW_S + 20 * DAY_S, 3650 * DAY_S, 0, 0};
+    struct report *own = &view.members[0].report;
+    (void)state;
+    begin();
+    own->quota_full_in_s = 3600;
+    own->tls[PORT_MEMBERS] = expiring;
+    own->archiver_tls = expiring;
+    own->archive_sequence = 1;
+    own->archive_due_ms = view.wall_ms;
+    own->archive_clock_ms = view.wall_ms + 2 * DAY_S * 1000;
+    assert_string_equal(warning(), "");
+    assert_int_equal(health.notices_count, 4);
+}
+
 static void a_missing_link_is_a_cut_only_after_five_seconds(void **state)
 {
     (void)state;
@@ -470,6 +486,7 @@ int main(void)
         cmocka_unit_test(a_smaller_quota_is_named),
         cmocka_unit_test(each_limit_is_a_warning),
         cmocka_unit_test(an_archiver_is_missed_until_it_is_retired),
+        cmocka_unit_test(all_notices_can_coincide),
         cmocka_unit_test(a_missing_link_is_a_cut_only_after_five_seconds),
         cmocka_unit_test(an_added_member_is_told_about_the_quorums),
         cmocka_unit_test(a_start_waits_once_for_the_links_with_live_voters),
