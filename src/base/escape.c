@@ -67,15 +67,11 @@ void buffer_percent_encode(struct buffer *buffer, struct bytes bytes, const char
 bool buffer_percent_decode(struct buffer *buffer, struct bytes text, bool query)
 {
     bool valid = true;
-    for (;;) {
-        size_t size = 0;
-        while (size < text.size && text.data[size] != '%' && !(query && text.data[size] == '+'))
-            size++;
-        buffer_append(buffer, bytes_take(&text, size));
-        if (text.size == 0)
-            return valid;
-        uint8_t c = ' ';
-        if (bytes_take(&text, 1).data[0] == '%') {
+    while (text.size > 0) {
+        uint8_t c = bytes_take(&text, 1).data[0];
+        if (c == '+' && query) {
+            c = ' ';
+        } else if (c == '%') {
             struct reader digits = reader_of(text);
             read_hex(&digits, &c, 1);
             valid &= !digits.failed;
@@ -86,4 +82,16 @@ bool buffer_percent_decode(struct buffer *buffer, struct bytes text, bool query)
         }
         buffer_u8(buffer, c);
     }
+    return valid;
+}
+
+void text_quote(struct text *text, struct bytes name, size_t limit)
+{
+    size_t start = text->size;
+    text_add(text, "\"");
+    while (name.size > 0 && text->size - start <= limit) {
+        uint8_t c = bytes_take(&name, 1).data[0];
+        text_print(text, is_plain(c, "^\"\\") ? "%c" : "\\x%02x", c);
+    }
+    text_add(text, name.size > 0 ? "\"..." : "\"");
 }

@@ -34,6 +34,9 @@ void text_hex(struct text *text, uint64_t value);
 void text_hex_bytes(struct text *text, struct bytes bytes);
 /* Percent-encodes like buffer_percent_encode. */
 void text_percent_encode(struct text *text, struct bytes bytes, const char *plain);
+/* Appends `name` in quotes, with \xNN for each byte that is not plain ASCII. After about `limit`
+ * characters, "..." stands for the rest. */
+void text_quote(struct text *text, struct bytes name, size_t limit);
 /* Appends a JSON string for a log line (JSON_FOR_LOG in json.h). Invalid UTF-8 becomes U+FFFD. */
 void text_json(struct text *text, struct bytes value);
 /* The size of the first UTF-8 character, or 0 if it is invalid. `bytes` must not be empty. */

@@ -5,15 +5,9 @@
 
 struct check_name check_name(struct bytes name)
 {
-    struct check_name result = {"\""};
-    size_t shown = 0;
-    size_t size = 1;
-    for (; shown < name.size && size < sizeof result.text - 16; shown++) {
-        uint8_t byte = name.data[shown];
-        bool plain = byte >= ' ' && byte < 0x7f && byte != '"' && byte != '\\';
-        size += (size_t)snprintf(result.text + size, 5, plain ? "%c" : "\\x%02x", byte);
-    }
-    snprintf(result.text + size, 5, "\"%s", shown < name.size ? "..." : "");
+    struct check_name result;
+    struct text text = text_of(result.text, sizeof result.text);
+    text_quote(&text, name, sizeof result.text - 17);
     return result;
 }
 

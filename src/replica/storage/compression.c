@@ -49,13 +49,8 @@ static void on_old_damage(void *owner, struct bytes key, int64_t revision)
 {
     char line[1024];
     struct text text = text_of(line, sizeof line);
-    text_print(&text, "revision %" PRId64 " of the key \"", revision);
-    for (size_t i = 0; i < min_u64(key.size, LOGGED_KEY_MAX); i++) {
-        uint8_t c = key.data[i];
-        bool plain = c >= ' ' && c <= '~' && c != '"' && c != '\\';
-        text_print(&text, plain ? "%c" : "\\x%02x", c);
-    }
-    text_add(&text, key.size > LOGGED_KEY_MAX ? "...\"" : "\"");
+    text_print(&text, "revision %" PRId64 " of the key ", revision);
+    text_quote(&text, key, LOGGED_KEY_MAX);
     text_add(&text, " is damaged in this member's snapshot, so reading it or taking a backup stops "
                     "the member, and a restart does not repair it: overwrite or delete the key, "
                     "and then run `synod compact` with the current revision");

@@ -63,10 +63,31 @@ static void malformed_escapes_are_copied_and_reported(void **state)
     assert_false(decodes_to("%", false, "%"));
 }
 
+static void a_full_buffer_holds_the_start_of_the_decoded_text(void **state)
+{
+    (void)state;
+    char storage[4];
+    struct buffer out = buffer_over(storage, sizeof storage);
+    assert_true(buffer_percent_decode(&out, bytes_text("a%20long%20text"), false));
+    assert_true(bytes_is(buffer_bytes(&out), "a lo") && out.failed);
+}
+
+static void a_quoted_name_is_escaped_and_cut(void **state)
+{
+    (void)state;
+    char storage[64];
+    struct text text = text_of(storage, sizeof storage);
+    text_quote(&text, bytes_of("a\"\\\0\xff", 5), 20);
+    text_quote(&text, bytes_text("ab\ncd"), 3);
+    assert_string_equal(storage, "\"a\\x22\\x5c\\x00\\xff\"\"ab\\x0a\"...");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(hexadecimal_digits_come_in_pairs),
+        cmocka_unit_test(a_full_buffer_holds_the_start_of_the_decoded_text),
+        cmocka_unit_test(a_quoted_name_is_escaped_and_cut),
         cmocka_unit_test(the_caller_chooses_the_plain_characters),
         cmocka_unit_test(a_full_buffer_holds_no_partial_escape),
         cmocka_unit_test(malformed_escapes_are_copied_and_reported),
