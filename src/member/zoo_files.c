@@ -63,7 +63,7 @@ static bool note_need_of_import(struct local_member *m)
     const char *data_dir = m->config.zoo_directories[0];
     if (data_dir == NULL)
         return true;
-    if (!target_has(own, "identity") && target_has(data_dir, THEIRS) &&
+    if (!target_has(own, "identity") && has_their_directory(data_dir) &&
         !target_write(own, AWAITS, "", &m->error))
         return false;
     if (target_has(own, AWAITS))

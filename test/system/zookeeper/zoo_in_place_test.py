@@ -244,6 +244,11 @@ def clients_write_first(run, check):
     restart(server)
     check.equal("a restore of an import takes over", (outcome(server), value(server)), ((True, True), b"old"))
     server.kill()
+    shutil.rmtree(Path(server.data, "synod"))
+    restart(server)
+    check("an emptied member needs no import once version-2 is a plain file, and serves no empty tree",
+          not Path(server.data, "synod/awaits-import").exists() and not outcome(server)[0])
+    server.kill()
 
 
 def test(run):
