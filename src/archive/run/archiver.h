@@ -320,9 +320,9 @@ bool verifier_wants_base(const struct archiver *a);
 
 /* --- rereader.c ------------------------------------------------------------------------------- */
 
-/* Reads at most one object. */
 /* A verification from this base has met damage, so the next pass looks for it. */
 void rereader_search(struct archiver *a, uint64_t base_id);
+/* Reads at most one object. */
 void rereader_step(struct archiver *a);
 /* For another history. */
 void rereader_reset(struct archiver *a);

@@ -8,22 +8,20 @@ void health_find_imports(const struct view *view, struct cluster_health *health)
     static const struct {
         const char *text;
         const char *repeat;
-        const char *keep; /* followed by the command that revokes the import's lease */
+        const char *leases; /* what else it takes to keep the data */
     } sources[COUNT_OF(view->imports)] = {
         [IMPORT_ETCD_UNFINISHED] =
             {"an import from etcd is unfinished: keys may be missing or outdated, and the imported "
              "leases may never expire",
              "If it was interrupted, run `synod import` again (it cannot resume after any other "
              "write or deletion).",
-             "To keep the data as it is, revoke the imported leases (`synod lease list`), and run"},
+             " Also revoke the imported leases, which `synod lease list` shows."},
         [IMPORT_ZOOKEEPER_UNFINISHED] =
             {"an import from ZooKeeper is unfinished: znodes may be missing or outdated",
-             "If it was interrupted, run `synod import zookeeper` again for the same path.",
-             "To keep the data as it is, run"},
+             "If it was interrupted, run `synod import zookeeper` again for the same path.", ""},
         [IMPORT_CONSUL_UNFINISHED] =
             {"an import from Consul is unfinished: keys may be missing or outdated",
-             "If it was interrupted, run `synod import consul` again for the same prefix.",
-             "To keep the data as it is, run"},
+             "If it was interrupted, run `synod import consul` again for the same prefix.", ""},
     };
     if (view->awaits_import && health->leader >= 0) {
         health_warn(health, "import pending", MEMBER_BIT(view->self),
@@ -45,7 +43,8 @@ void health_find_imports(const struct view *view, struct cluster_health *health)
             continue;
         health_warn(health, "import unfinished", 0, "%s", sources[i].text);
         health_advise(health, "If it is running, let it finish. %s", sources[i].repeat);
-        health_advise(health, "%s `synod lease revoke %" PRIx64 "` as root.", sources[i].keep,
-                      (uint64_t)view->imports[i]);
+        health_advise(health,
+                      "To keep the data as it is, run `synod lease revoke %" PRIx64 "` as root.%s",
+                      (uint64_t)view->imports[i], sources[i].leases);
     }
 }
