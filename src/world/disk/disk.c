@@ -289,13 +289,18 @@ static bool disk_frees_space(struct disk_thread *thread, const struct disk_job *
     return true;
 }
 
-/* A file system that overwrites in place needs no space for it: the device below it has failed the
- * write (a full thin volume), and the file system may have lost other writes too. */
+/* An overwrite in place needs no space. So the device below the file system has failed it (a full
+ * thin volume), and the file system may have lost other writes too. */
 static bool disk_device_failed(const struct disk_job *job)
 {
     struct stat stat;
-    return job->op == DISK_WRITE && job->error == ENOSPC && !disk_copies_on_write(job->file) &&
-           fstat(job->file, &stat) == 0 && job->offset + job->moved < (uint64_t)stat.st_size;
+    if (job->op != DISK_WRITE || job->error != ENOSPC || fstat(job->file, &stat) != 0 ||
+        job->offset + job->moved >= (uint64_t)stat.st_size)
+        return false;
+    uint64_t end = job->offset;
+    for (uint32_t i = 0; i < job->parts_count; i++)
+        end += job->parts[i].size;
+    return !disk_lacked_space(job->file, job->offset, end);
 }
 
 void disk_do(const struct disk *disk, struct disk_thread *thread, struct disk_job *job)

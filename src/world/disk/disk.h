@@ -49,7 +49,9 @@ int disk_fill_zeros(int file, uint64_t size, bool allocate);
 int disk_sync(int file);
 /* Does the file system of this file take new blocks for every overwrite (btrfs, ZFS, bcachefs)? */
 bool disk_copies_on_write(int file);
-/* disk_fill_zeros for such a file system, where written zeros would reserve nothing. ENOSPC unless
+/* After ENOSPC for an overwrite of this range: does the file system explain it, not the device? */
+bool disk_lacked_space(int file, uint64_t offset, uint64_t end);
+/* disk_fill_zeros for a copy-on-write file system, where zeros would reserve nothing. ENOSPC unless
  * three times the size is free: for the allocation, for the blocks that will replace it, and for
  * those of the log segment that is being filled meanwhile. */
 int disk_reserve_zeros(int file, uint64_t size);
