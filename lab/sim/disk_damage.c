@@ -210,6 +210,8 @@ void damage_at_rest(struct sim_member *m, struct prng *prng)
         note_fault(m, "rot", 0, 0);
     if (draw_chance(prng, o->zero_block))
         zero_block(m);
+    if (draw_chance(prng, o->lost_tail))
+        lost_tail_strike(m, prng);
     if (!draw_chance(prng, o->harmless_damage))
         return;
     bool all = draw_percent(prng, 50);

@@ -177,6 +177,9 @@ void damage_at_rest(struct sim_member *m, struct prng *prng);
 /* Cuts the member's power, and damages records that its snapshot has replaced, if there are any. */
 void damage_replaced_records(struct sim_member *m);
 void damage_on_replay_repeated(void *member);
+/* lost_tail.c. Cuts the power, and the log before that durable record. */
+void lost_tail_cut(struct sim_member *m, uint64_t lsn, bool removes);
+void lost_tail_strike(struct sim_member *m, struct prng *prng);
 
 /* slow_apply.c: the longest time that an entry may take, and the hooks around its apply. */
 uint64_t slow_apply_allowance(struct world *world, struct bytes entry);

@@ -81,6 +81,7 @@ static const struct field fields[] = {
     RATE(disk_full),
     RATE(rot),
     RATE(zero_block),
+    RATE(lost_tail),
     RATE(harmless_damage),
     RATE(misdirect),
     RATE(lost_write),
@@ -305,6 +306,7 @@ static void draw_disk(struct prng *prng, struct sim_options *o)
     o->disk_full = rate(prng, 15, 10000);
     o->rot = rate(prng, 15, 300000);
     o->zero_block = rate(prng, 15, 50000);
+    o->lost_tail = rate(prng, 20, 50000);
     o->harmless_damage = rate(prng, 25, 30000);
     o->misdirect = rate(prng, 10, 20000);
     o->lost_write = rate(prng, 10, 20000);
@@ -373,7 +375,7 @@ void sim_options_calm(struct sim_options *o)
 {
     o->loss = o->duplicate = o->reorder = o->late = o->clog = o->partition = o->swizzle = 0;
     o->disk_slow = o->disk_error = o->disk_read_error = o->disk_full = o->install_faults = 0;
-    o->rot = o->zero_block = o->harmless_damage = o->misdirect = o->lost_write = 0;
+    o->rot = o->zero_block = o->lost_tail = o->harmless_damage = o->misdirect = o->lost_write = 0;
     o->crash = o->kill = o->blackout = o->stop = 0;
     o->crash_at_effect = o->crash_at_name = o->crash_at_boot = 0;
     o->pause = o->wipe = o->mistake = o->restore = o->bit_flip = 0;

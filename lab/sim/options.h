@@ -72,6 +72,7 @@ struct sim_options {
     uint32_t disk_full;       /* for a while */
     uint32_t rot;             /* durable bits flip, while a quorum keeps a good copy */
     uint32_t zero_block;      /* a 4 KiB block of a log reads as zeros after a power cut */
+    uint32_t lost_tail;       /* a log loses its end, or its newest segments */
     uint32_t harmless_damage; /* to records below the snapshot, on several members at once */
     uint32_t misdirect;       /* a write lands at another offset of its file */
     uint32_t lost_write;      /* a write is acknowledged and never happens */

@@ -160,6 +160,8 @@ enum status scan_segment(struct scan *scan, uint64_t number, struct bytes image,
                          struct segment_header *ret_header) MUST_CHECK;
 /* Call after the last segment. Returns CORRUPT if an acknowledged record is damaged or missing. */
 enum status scan_finish(struct scan *scan) MUST_CHECK;
+/* After scan_finish. Returns CORRUPT if the log ends before this record, which was once durable. */
+enum status scan_check_length(struct scan *scan, uint64_t high_water) MUST_CHECK;
 /* After `failed` has found damage, call this with every segment and one zeroed `skip`. It looks for
  * the last checkpoint that a verified snapshot of `snapshot_slot` satisfies, and that is not before
  * the damage. If there is one, a new scan with this `skip` may succeed. */

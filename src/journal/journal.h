@@ -38,6 +38,7 @@ struct journal_config {
     uint64_t segment_size;    /* bytes of a segment, a multiple of 4096 */
     uint64_t record_size_max; /* a record that exceeds a segment gets a larger segment */
     uint64_t snapshot_slot;   /* of the state that the log is replayed onto; 0: none */
+    uint64_t high_water;      /* an earlier journal_high_water, which the log must reach */
     struct scan_skip *skip;   /* see journal_open; NULL: all damage is refused */
     void *owner;
     void (*on_durable)(void *owner, uint64_t lsn);
@@ -59,8 +60,9 @@ enum status journal_expect(struct world *world, struct text *error) MUST_CHECK;
 /* Opens the log in the directory "log", creating it if necessary, and passes every record to
  * `replay` in order. A torn tail (records that were never acknowledged) is dropped.
  *
- * Returns CORRUPT for any other damage, and for a log that was trimmed beyond snapshot_slot. The
- * member must not vote then, and `error` names the file, the offset and the remedy.
+ * Returns CORRUPT for any other damage, and for a log that was trimmed beyond snapshot_slot or ends
+ * before high_water. The member must not vote then, and `error` names the file, the offset and the
+ * remedy.
  *
  * If the snapshot may have made the damaged records unnecessary, it also fills in the zeroed
  * `config->skip`. The caller then discards what was replayed, and calls again with the same `skip`.
@@ -80,6 +82,8 @@ uint64_t journal_last(const struct journal *journal);
 /* The last record that was replayed or passed to journal_append. No message depends on the
  * checkpoints after it. */
 uint64_t journal_last_appended(const struct journal *journal);
+/* The last durable record that is not a checkpoint. A log that ends before it has lost data. */
+uint64_t journal_high_water(const struct journal *journal);
 /* Writes a checkpoint into a later 4 KiB block than all records, once they are durable, so that
  * recovery notices if their last block is lost. Call it when the log is idle, and before closing.
  * Does nothing if the log is sealed or empty, or if journal_append is called first. */

@@ -53,6 +53,8 @@ void journal_index(struct journal *journal, struct segment *segment,
     }
     segment->slot_max = max_u64(segment->slot_max, header->slot);
     segment->lsn_last = header->lsn;
+    if (header->type != RECORD_CHECKPOINT)
+        journal->high_water = header->lsn;
     checkpoint_note(journal, header, offset);
 }
 
@@ -264,6 +266,11 @@ uint64_t journal_last(const struct journal *journal)
 uint64_t journal_last_appended(const struct journal *journal)
 {
     return journal->lsn_appended;
+}
+
+uint64_t journal_high_water(const struct journal *journal)
+{
+    return journal->high_water;
 }
 
 uint64_t journal_pending_bytes(const struct journal *journal)

@@ -106,7 +106,8 @@ struct journal {
     uint64_t lsn_last;
     uint64_t lsn_appended; /* see journal_last_appended */
     uint64_t lsn_durable;
-    uint32_t chain; /* the check of the last record that was sealed */
+    uint64_t high_water; /* see journal_high_water */
+    uint32_t chain;      /* the check of the last record that was sealed */
 
     struct batch *batch_first; /* the next to be written */
     struct batch *batch_last;  /* the one that records are appended to */

@@ -305,6 +305,8 @@ static enum status recover(struct recovery *recovery)
     if (status == STATUS_CORRUPT && recovery->scan.bad_segment != 0)
         status = find_skip(recovery);
     if (status == STATUS_OK)
+        status = scan_check_length(&recovery->scan, journal->config.high_water);
+    if (status == STATUS_OK)
         status = remove_unused(recovery);
     if (status == STATUS_OK)
         status = journal->segments_count > 0 ? write_tail(recovery) : create_first(recovery);

@@ -377,6 +377,18 @@ enum status scan_finish(struct scan *scan)
     return STATUS_CORRUPT;
 }
 
+enum status scan_check_length(struct scan *scan, uint64_t high_water)
+{
+    if (scan->lsn_next > high_water)
+        return STATUS_OK;
+    explain_position(scan->error, scan->tail_segment, scan->tail_offset);
+    text_print(scan->error,
+               ": the log ends here, after record %" PRIu64 ", but it had at least %" PRIu64
+               " records: the disk has lost its end, or its newest files are missing." SCAN_REMEDY,
+               scan->lsn_next - 1, high_water);
+    return STATUS_CORRUPT;
+}
+
 void scan_find_skip(const struct scan *failed, struct bytes image, uint64_t snapshot_slot,
                     struct scan_skip *skip)
 {

@@ -13,6 +13,7 @@
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/reads/reads.h"
+#include "replica/recovery/origin.h"
 #include "replica/recovery/recovery.h"
 #include "replica/storage/storage.h"
 
@@ -168,6 +169,7 @@ static void arm(struct replica *r)
     wake = min_u64(wake, feeds_wake(r));
     wake = min_u64(wake, snapshots_wake(r));
     wake = min_u64(wake, disks_wake(r));
+    wake = min_u64(wake, origin_wake(r));
     wake = min_u64(wake, handover_wake(r));
     wake = min_u64(wake, probes_wake(r));
     wake = min_u64(wake, compaction_wake(r));

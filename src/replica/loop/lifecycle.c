@@ -8,6 +8,7 @@
 #include "replica/membership/membership.h"
 #include "replica/proposals/proposals.h"
 #include "replica/reads/reads.h"
+#include "replica/recovery/origin.h"
 #include "replica/recovery/recovery.h"
 #include "replica/storage/storage.h"
 
@@ -93,6 +94,7 @@ static enum status boot_journal(struct replica *r, struct scan_skip *skip, struc
                                                                           : SEGMENT_BYTES_DEFAULT,
                                     .record_size_max = c->record_bytes,
                                     .snapshot_slot = r->snapshot.slot,
+                                    .high_water = r->origin->expected,
                                     .skip = skip,
                                     .owner = r,
                                     .on_durable = on_durable,
@@ -303,6 +305,7 @@ void replica_start(struct replica *r)
     ensure(r->hooks.owner != NULL);
     r->started = true;
     r->leaderless_since = replica_now(r);
+    high_water_start(r);
     voter_start(r);
     change_start(r);
     voter_tick(r, replica_now(r));
@@ -330,8 +333,10 @@ void replica_stop(struct replica *r, void *owner, void (*stopped)(void *owner))
 
 void replica_halt(struct replica *r)
 {
-    if (r->started)
+    if (r->started) {
         journal_seal(r->journal);
+        origin_stop(r);
+    }
     r->started = false;
     replica_retire(r);
 }

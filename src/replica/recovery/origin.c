@@ -1,10 +1,11 @@
 /* Recognises a data directory that was copied file by file.
  *
  * The file "origin" contains its own inode number and birth time, which no copying tool preserves.
- * It is replaced each time the member starts, so an older copy is also recognised when it is
- * written over the existing files. A copy may lack votes (Paxos promises) that the original cast
- * later, and could contradict them. So it votes only once it is confirmed: vote.c has found
- * that no other voter has seen a later state of this member. Format: doc/formats/identity.md.
+ * It is replaced at each start and stop, and once a minute while the log grows, so an older copy is
+ * also recognised when it is written over the existing files. A copy may lack votes (Paxos
+ * promises) that the original cast later, and could contradict them. So it votes only once it is
+ * confirmed: vote.c has found that no other voter has seen a later state of this member. Format:
+ * doc/formats/identity.md.
  *
  * Invariant: the file of a copy is replaced only after the member is confirmed, or after its log
  * durably says that it has no vote. A restart therefore never skips the confirmation. */
@@ -12,11 +13,11 @@
 
 #include "replica/small_file.h"
 
-#define ORIGIN_NAME "origin"
 #define ORIGIN_MAGIC UINT64_C(0x31524f444f4e5953) /* "SYNODOR1" */
 #define ORIGIN_CHECKED_SIZE 24
 #define ORIGIN_SIZE (ORIGIN_CHECKED_SIZE + 4)
 #define ORIGIN_RETRY_NS (5 * SECOND)
+#define ORIGIN_RENEW_NS (60 * SECOND)
 
 static void origin_encode(uint8_t *contents, struct file_origin origin)
 {
@@ -34,16 +35,21 @@ static struct small_file origin_file(void)
 
 /* Birth times decide where both are known: file systems reuse inode numbers, and some renumber
  * their files at each mount. */
+bool origin_is_same(struct file_origin a, struct file_origin b)
+{
+    if (a.birth_ns != 0 && b.birth_ns != 0)
+        return a.birth_ns == b.birth_ns;
+    return a.inode == b.inode;
+}
+
 static bool origin_matches(struct bytes contents, struct file_origin found)
 {
     if (contents.size != ORIGIN_SIZE || load_u64(contents.data) != ORIGIN_MAGIC ||
         load_u32(contents.data + ORIGIN_CHECKED_SIZE) !=
             crc32c(0, bytes_of(contents.data, ORIGIN_CHECKED_SIZE)))
         return false;
-    uint64_t birth_ns = load_u64(contents.data + 16);
-    if (birth_ns != 0 && found.birth_ns != 0)
-        return birth_ns == found.birth_ns;
-    return load_u64(contents.data + 8) == found.inode;
+    struct file_origin stored = {load_u64(contents.data + 8), load_u64(contents.data + 16)};
+    return origin_is_same(stored, found);
 }
 
 enum status origin_boot(struct replica *r, struct text *error)
@@ -63,6 +69,10 @@ enum status origin_boot(struct replica *r, struct text *error)
     }
     bool copied = status == STATUS_OK && !origin_matches(contents, found);
     r->origin->copied = copied && !r->config.moved && !r->config.alone;
+    /* The files of a running member are copied at different times, so a copy's mark may be ahead.
+     */
+    if (status == STATUS_OK && !copied)
+        r->origin->expected = high_water_read(r, found);
     if (r->config.moved)
         replica_log(r, LOG_WARN,
                     copied ? "the data directory was copied, and --data-dir-moved declares it "
@@ -72,23 +82,68 @@ enum status origin_boot(struct replica *r, struct text *error)
     /* The flag is given only once, so it must last even if the member is killed at once. */
     struct small_file file = origin_file();
     if (copied && r->config.moved && small_file_write(r->world, r->mem, &file) == STATUS_OK)
-        *r->origin = (struct origin){.write_ns = TIME_NEVER, .recorded = true};
+        r->origin->recorded = true;
     return STATUS_OK;
 }
 
 static void on_written(void *owner, enum status status)
 {
     struct replica *r = owner;
-    r->origin->recorded = status == STATUS_OK;
-    r->origin->write_ns = r->origin->recorded ? TIME_NEVER : replica_now(r) + ORIGIN_RETRY_NS;
+    struct origin *origin = r->origin;
+    if (status == STATUS_OK) {
+        origin->recorded = true;
+        origin->lsn = journal_high_water(r->journal);
+    }
+    origin->write_ns = replica_now(r) + (status == STATUS_OK ? ORIGIN_RENEW_NS : ORIGIN_RETRY_NS);
+    origin->mark.lsn = 0; /* it names the previous file */
+    high_water_write(r);
+}
+
+static bool may_renew(const struct replica *r)
+{
+    return !r->metadata->vote.copy && (r->origin->recorded || metadata_is_durable(r));
+}
+
+static void renew(struct replica *r)
+{
+    struct small_file file = origin_file();
+    r->origin->writing = true;
+    small_file_write_later(r->world, r->mem, &file, on_written, r);
+}
+
+static uint64_t renewal_due(const struct replica *r)
+{
+    bool grown = journal_high_water(r->journal) > r->origin->lsn;
+    return grown && may_renew(r) ? r->origin->write_ns : TIME_NEVER;
 }
 
 void origin_tick(struct replica *r, uint64_t now)
 {
-    struct origin *origin = r->origin;
-    if (now < origin->write_ns || r->metadata->vote.copy || !metadata_is_durable(r))
+    if (r->origin->writing)
         return;
-    struct small_file file = origin_file();
-    origin->write_ns = TIME_NEVER;
-    small_file_write_later(r->world, r->mem, &file, on_written, r);
+    if (now >= renewal_due(r)) {
+        renew(r);
+    } else if (high_water_is_due(r, now)) {
+        r->origin->writing = true;
+        high_water_write(r);
+    }
+}
+
+uint64_t origin_wake(const struct replica *r)
+{
+    return r->origin->writing ? TIME_NEVER : min_u64(renewal_due(r), r->origin->mark.due_ns);
+}
+
+void origin_stop(struct replica *r)
+{
+    r->origin->stop_due = r->origin->writing;
+    if (!r->origin->writing && may_renew(r))
+        renew(r);
+}
+
+void origin_on_marked(struct replica *r)
+{
+    r->origin->writing = false;
+    if (r->origin->stop_due)
+        origin_stop(r);
 }

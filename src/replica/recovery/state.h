@@ -2,6 +2,7 @@
 #ifndef SYNOD_REPLICA_RECOVERY_STATE_H
 #define SYNOD_REPLICA_RECOVERY_STATE_H
 
+#include "replica/recovery/origin.h"
 #include "replica/recovery/recovery.h"
 
 #define LEASE_NS_BEFORE (100 * MILLISECOND) /* for records that are too old to state a lease */
@@ -27,12 +28,6 @@ struct metadata {
     uint64_t written_ns;
     bool changed;       /* a peer's record has changed since then */
     enum legacy legacy; /* during replay */
-};
-
-struct origin {
-    uint64_t write_ns; /* when the file is written next */
-    bool copied;       /* the member has started on a copy that the operator has not vouched for */
-    bool recorded;     /* the file describes this directory */
 };
 
 /* What the summaries of a peer have shown (history.c). */
