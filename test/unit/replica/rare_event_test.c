@@ -363,6 +363,7 @@ static void an_initial_member_keeps_its_name_until_it_publishes_one(void **state
     static struct identity described;
     struct call call;
     const struct identity_member first = r->config.identity->members[0];
+    cluster_run(c, SECOND); /* so that its own publication does not follow */
     cluster_allow_fork(c);
     cluster_submit(c, r->self - 1U, request_of(&call),
                    &(struct command){COMMAND_MEMBER, .member.id = first.id});

@@ -139,7 +139,7 @@ static void the_age_counts_from_the_question(void **state)
         cluster_pause(c, member, true);
         cluster_run(c, 400 * MS);
         cluster_pause(c, member, false);
-        cluster_run(c, MS / 5); /* it has heard what came, and no more */
+        cluster_run(c, MS / 10); /* it has heard what came, and no more */
         assert_true(age_of(c, member) >= 400 * MS);
         cluster_run(c, 247 * MS + (uint64_t)i * MS / 10);
     }
