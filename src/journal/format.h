@@ -16,7 +16,8 @@
 #define SEGMENT_RECORDS_AT 4096u /* the first page is reserved for the header */
 #define SEGMENT_HEADER_SIZE 64u  /* the bytes of that page that are used */
 #define SEGMENT_SIZE_MAX (1u << 30)
-#define SEGMENT_VERSION 1u
+#define SEGMENT_VERSION_PLAIN 1U /* every segment has the same seed */
+#define SEGMENT_VERSION 2U       /* the seed comes from the nonce */
 #define RECORD_HEADER_SIZE 48u
 #define RECORD_ALIGNMENT 8u
 
@@ -27,7 +28,7 @@ struct segment_header {
     uint64_t number;
     uint64_t size;  /* of the whole file */
     uint64_t nonce; /* random */
-    uint32_t seed;  /* set by encode and decode; a constant (see doc/formats/journal.md) */
+    uint32_t seed;  /* of the records' checks; set by encode and decode */
 };
 
 /* Writes SEGMENT_HEADER_SIZE bytes and sets the seed. */

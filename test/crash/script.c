@@ -49,6 +49,8 @@ static void append_some(struct story *story)
     journal_flush(story->journal);
     if (below(story, 6) == 0)
         journal_seal(story->journal);
+    if (below(story, 12) == 0)
+        journal_upgrade(story->journal);
     story_note_checkpoints(story);
 }
 

@@ -48,6 +48,7 @@ struct segment {
     uint64_t size;
     uint64_t nonce;
     uint32_t seed;
+    uint32_t version;
     bool allocated;    /* without written zeros; not known for a recovered segment */
     uint64_t used;     /* where the next batch goes */
     uint64_t lsn_last; /* of its durable records; 0: none yet */
@@ -81,6 +82,7 @@ enum spare_state {
     SPARE_CREATING,
     SPARE_WRITING,
     SPARE_NAMING,
+    SPARE_UPGRADING, /* its header is written again, in a newer version */
     SPARE_READY,
     SPARE_REMOVING, /* cleaning up after a failure */
 };
@@ -120,6 +122,7 @@ struct journal {
     struct disk_job write_job;
     struct bytes write_parts[DISK_PARTS_MAX];
 
+    uint32_t version; /* of new segments */
     struct spare spare;
     struct buffer removals; /* struct segment items to be removed; the first is in progress */
     struct disk_job trim_job;
@@ -167,8 +170,8 @@ void spare_plan(struct journal *journal, uint64_t number, uint64_t size);
 void spare_prepare(struct journal *journal);
 /* The disk is full: removes the spare, so that the current segment can use its space. */
 void spare_give_up(struct journal *journal);
-/* Switches to the spare if a batch of this size does not fit in the active segment. Returns false
- * if the batch must wait for the spare. */
+/* Switches to the spare if a batch of this size does not fit in the active segment, or that has an
+ * older version. Returns false if the batch must wait for the spare. */
 bool spare_ensure_space(struct journal *journal, uint64_t size);
 
 /* batch.c */

@@ -3,6 +3,7 @@
  * Invariant: each header has exactly one encoding, and decoding accepts nothing else. */
 #include "journal/format.h"
 
+#define SEGMENT_NONCE_AT 48
 #define SEGMENT_CHECK_AT (SEGMENT_HEADER_SIZE - 4)
 
 static void code_segment(struct codec *c, struct segment_header *header)
@@ -19,12 +20,20 @@ static void code_segment(struct codec *c, struct segment_header *header)
     code_u32(c, &unused);
 }
 
+/* A header ends with its own checksum, so the checksum of all of it is a constant. */
+static uint32_t seed_of(const struct segment_header *header, const uint8_t *at)
+{
+    if (header->version <= SEGMENT_VERSION_PLAIN)
+        return crc32c(0, bytes_of(at, SEGMENT_HEADER_SIZE));
+    return crc32c(0, bytes_of(at + SEGMENT_NONCE_AT, sizeof header->nonce));
+}
+
 void segment_header_encode(struct segment_header *header, uint8_t *at)
 {
     struct buffer out = buffer_over(at, SEGMENT_HEADER_SIZE);
     code_segment(&(struct codec){.out = &out}, header);
     buffer_u32(&out, crc32c(0, bytes_of(at, SEGMENT_CHECK_AT)));
-    header->seed = crc32c(0, bytes_of(at, SEGMENT_HEADER_SIZE));
+    header->seed = seed_of(header, at);
 }
 
 /* The magic, the version and the check keep their offsets in every later version, so that an old
@@ -36,8 +45,8 @@ enum status segment_header_decode(struct bytes bytes, struct segment_header *ret
     uint32_t check = read_u32(&c.in);
     if (c.in.failed || check != crc32c(0, bytes_of(bytes.data, SEGMENT_CHECK_AT)))
         return STATUS_CORRUPT;
-    ret_header->seed = crc32c(0, bytes_of(bytes.data, SEGMENT_HEADER_SIZE));
-    if (ret_header->version != SEGMENT_VERSION)
+    ret_header->seed = seed_of(ret_header, bytes.data);
+    if (ret_header->version == 0 || ret_header->version > SEGMENT_VERSION)
         return ret_header->version > SEGMENT_VERSION ? STATUS_UNSUPPORTED : STATUS_CORRUPT;
     bool sane = ret_header->size >= 2 * SEGMENT_RECORDS_AT &&
                 ret_header->size <= SEGMENT_SIZE_MAX && ret_header->size % SECTOR_SIZE == 0;

@@ -113,6 +113,7 @@ static enum status recover_segment(struct recovery *recovery, const struct readi
                                       bytes_of(reading->image, job->moved), &header);
     recovery->current.seed = header.seed;
     recovery->current.nonce = header.nonce;
+    recovery->current.version = header.version;
     if (status == STATUS_OK)
         journal_segment_add(recovery->journal, &recovery->current);
     return status;
@@ -323,6 +324,7 @@ static enum status journal_recover(const struct journal_config *config, journal_
     buffer_init(&journal->removals, config->mem, SIZE_MAX);
     buffer_init(&journal->runs, config->mem, SIZE_MAX);
     journal->slot_max = config->snapshot_slot;
+    journal->version = SEGMENT_VERSION_PLAIN;
     struct recovery recovery = {
         .journal = journal, .replay = replay, .error = error, .error_before = error->size};
     recovery.files = (struct listing){.mem = config->mem, .directory = LOG_DIRECTORY};
@@ -360,6 +362,7 @@ enum status journal_open(const struct journal_config *config, journal_replay_fn 
     enum status status = journal_recover(config, replay, error, ret_journal);
     if (status == STATUS_OK) {
         (*ret_journal)->batch_first = (*ret_journal)->batch_last = batch_new(config->mem);
+        (*ret_journal)->version = journal_active(*ret_journal)->version;
         spare_prepare(*ret_journal);
     }
     if (status == STATUS_OK && config->skip != NULL && config->skip->from.lsn != 0) {

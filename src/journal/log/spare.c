@@ -11,24 +11,31 @@
 /* Batches also count as large if so few fill a segment. */
 #define LARGE_BATCHES_PER_SEGMENT 4u
 
+static void encode_header(struct journal *journal)
+{
+    struct segment *segment = &journal->spare.segment;
+    struct segment_header header = {
+        .version = journal->version,
+        .cluster = journal->config.cluster,
+        .member = journal->config.member,
+        .number = segment->number,
+        .size = segment->size,
+        .nonce = segment->nonce,
+    };
+    segment_header_encode(&header, journal->spare.header);
+    segment->version = header.version;
+    segment->seed = header.seed;
+}
+
 void spare_plan(struct journal *journal, uint64_t number, uint64_t size)
 {
     struct spare *spare = &journal->spare;
     struct world *world = journal->config.world;
-    struct segment_header header = {
-        .version = SEGMENT_VERSION,
-        .cluster = journal->config.cluster,
-        .member = journal->config.member,
-        .number = number,
-        .size = size,
-        .nonce = world->ops->random(world),
-    };
-    segment_header_encode(&header, spare->header);
     spare->segment = (struct segment){.number = number,
                                       .size = size,
-                                      .nonce = header.nonce,
-                                      .seed = header.seed,
+                                      .nonce = world->ops->random(world),
                                       .used = SEGMENT_RECORDS_AT};
+    encode_header(journal);
     spare->part = bytes_of(spare->header, sizeof spare->header);
     spare->job = (struct disk_job){
         .size = size, .parts = &spare->part, .parts_count = 1, .sync = true, .owner = journal};
@@ -72,6 +79,27 @@ static void spare_failed(struct journal *journal)
     journal->stats.full = full;
 }
 
+static void on_step(struct disk_job *job);
+
+/* The spare is empty, and its header lies in one sector, so a crash leaves a valid one. */
+static void upgrade_header(struct journal *journal)
+{
+    struct spare *spare = &journal->spare;
+    encode_header(journal);
+    name_copy(spare->job.name, spare->job.to);
+    spare->state = SPARE_UPGRADING;
+    disk_start(journal->config.world, &spare->job, DISK_WRITE, on_step);
+}
+
+void journal_upgrade(struct journal *journal)
+{
+    if (journal->version == SEGMENT_VERSION)
+        return;
+    journal->version = SEGMENT_VERSION;
+    if (journal->spare.state == SPARE_READY && !journal->failed)
+        upgrade_header(journal);
+}
+
 static void on_step(struct disk_job *job)
 {
     struct journal *journal = job->owner;
@@ -87,8 +115,10 @@ static void on_step(struct disk_job *job)
         ensure(job->op == DISK_WRITE && job->sync); /* the header is durable before the rename */
         spare->state = SPARE_NAMING;
         disk_start(journal->config.world, job, DISK_RENAME, on_step);
+    } else if (spare->segment.version < journal->version) {
+        upgrade_header(journal);
     } else {
-        ensure(spare->state == SPARE_NAMING);
+        ensure(spare->state == SPARE_NAMING || spare->state == SPARE_UPGRADING);
         spare->state = SPARE_READY;
         journal->stats.full = false;
         if (journal->waiting) {
@@ -136,7 +166,9 @@ bool spare_ensure_space(struct journal *journal, uint64_t size)
 {
     struct spare *spare = &journal->spare;
     const struct segment *active = journal_active(journal);
-    if (active->used + size <= active->size)
+    bool outdated = spare->state == SPARE_READY && spare->segment.version > active->version &&
+                    spare->segment.used + size <= spare->segment.size;
+    if (active->used + size <= active->size && !outdated)
         return true;
     spare->size_min = record_align(SEGMENT_RECORDS_AT + size, SEGMENT_RECORDS_AT);
     if (spare->state == SPARE_READY && spare->segment.size < spare->size_min) {

@@ -98,6 +98,11 @@ static bool first_removable(const struct journal *journal, uint64_t slot, uint64
     if (journal->failed || journal->trim_stuck || journal->segments_count < 2)
         return false;
     const struct segment *segment = &journal->segments[0];
+    /* One that was left early for a newer version stays as long as it would have been in use. A
+     * small log thus keeps its start, and can replace a damaged snapshot. */
+    const struct segment *active = journal_active(journal);
+    if (active == segment + 1 && active->version > segment->version && active->used < segment->size)
+        return false;
     uint64_t left = journal->stats.disk_bytes - segment->size;
     return segment->slot_max <= slot && segment->lsn_last < lsn_keep &&
            segment->lsn_last < journal->lsn_durable && left >= keep_bytes;

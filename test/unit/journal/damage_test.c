@@ -130,7 +130,7 @@ static void a_segment_that_does_not_fit_its_header_is_refused_with_the_cause(voi
     fake_put(&host.disk, FIRST_LOG, file, 32768);
     assert_refused(STATUS_CORRUPT, "the file was renamed");
 
-    header.version++;
+    header.version = SEGMENT_VERSION + 1;
     segment_header_encode(&header, file);
     fake_put(&host.disk, FIRST_LOG, file, 32768);
     assert_refused(STATUS_UNSUPPORTED, "a newer version of synod");
