@@ -81,7 +81,7 @@ static uint64_t miss_large_entries(struct scene *s)
     cluster_crash(s->c, s->lags, false);
     cluster_run(s->c, 3 * SECONDS);
     uint64_t before = bytes_to(s, s->third);
-    put(s, s->leader, 6, LARGE_VALUE);
+    put(s, s->leader, 8, LARGE_VALUE);
     return bytes_to(s, s->third) - before;
 }
 
