@@ -88,8 +88,8 @@ uint64_t journal_high_water(const struct journal *journal);
  * recovery notices if their last block is lost. Call it when the log is idle, and before closing.
  * Does nothing if the log is sealed or empty, or if journal_append is called first. */
 void journal_seal(struct journal *journal);
-/* Writes segments of SEGMENT_VERSION from now on, which release 0.7 refuses. The log leaves an older
- * segment as soon as the next one is ready. May be called repeatedly. */
+/* Writes segments of SEGMENT_VERSION from now on, which release 0.7 refuses. The log leaves an
+ * older segment as soon as the next one is ready. May be called repeatedly. */
 void journal_upgrade(struct journal *journal);
 /* Bytes appended and not yet durable: back-pressure for the host. */
 uint64_t journal_pending_bytes(const struct journal *journal);

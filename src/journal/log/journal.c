@@ -66,7 +66,8 @@ void journal_close(struct journal *journal)
     for (uint32_t i = 0; i < journal->segments_count; i++)
         disk_close_now(journal->config.world, journal->segments[i].file);
     enum spare_state spare = journal->spare.state;
-    if (spare == SPARE_WRITING || spare == SPARE_NAMING || spare == SPARE_UPGRADING || spare == SPARE_READY)
+    if (spare == SPARE_WRITING || spare == SPARE_NAMING || spare == SPARE_UPGRADING ||
+        spare == SPARE_READY)
         disk_close_now(journal->config.world, journal->spare.segment.file);
     while (journal->batch_first != NULL) {
         struct batch *batch = journal->batch_first;
