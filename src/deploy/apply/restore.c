@@ -9,6 +9,7 @@
  */
 #include "deploy/apply/restore.h"
 
+#include "backup/access_notice.h"
 #include "backup/unwrap.h"
 #include "deploy/apply/checkout.h"
 #include "deploy/apply/copies.h"
@@ -19,6 +20,7 @@
 #include "deploy/init.h"
 #include "member/offline.h"
 #include "net/http/client.h"
+#include "world/real.h"
 
 #define RECORD_KIND "restore"
 #define MARGIN INT64_C(1000000000) /* for writes that nothing has reported */
@@ -31,6 +33,7 @@ struct restore {
     struct apply *apply;
     const struct restore_request *request;
     struct restored found;
+    char users[ACCESS_NOTICE_SIZE];
     uint64_t file_bytes;
     uint64_t data_bytes; /* that the restore writes on each host */
     int64_t highest;     /* of all known revisions */
@@ -91,6 +94,7 @@ static bool verify(struct restore *r)
         return false;
     if (!database.summed)
         return text_fail(&r->apply->why, "%s has no checksum, so it may be truncated.", file);
+    access_notice(&database, mem_system(), r->users);
     r->file_bytes = database.file.bytes.size + database.legacy_file_size;
     if (!restore_measure(&database, compression_of(&r->apply->description), &error, &r->found,
                          &r->data_bytes))
@@ -261,6 +265,8 @@ static void show_plan(const struct restore *r)
         apply,
         "All writes after the snapshot are lost. Listed users get the passwords in %s/secrets.",
         apply->directory);
+    if (r->users[0] != '\0')
+        remote_say(apply, "%s", r->users);
     if (r->request->gone != 0)
         remote_say(
             apply,

@@ -69,7 +69,7 @@ def refusals(check: cluster.Checks, r: Restores) -> None:
     unchanged("a file without its checksum", r.apply("--yes", file=str(short)), 1, "short.db", "truncated")
     unchanged("a missing file", r.apply("--yes", file=r.site.path("missing.db")), 1, "No such file")
     unchanged("no confirmation", r.apply(), 1, "add --yes")
-    unchanged("a dry run", r.apply("--dry-run"), 0, "stops m1, m2, m3")
+    unchanged("a dry run", r.apply("--dry-run"), 0, "stops m1, m2, m3", "The backup has these users: ", "agents")
     unreachable = r.apply("--yes", fail=host(3))
     unchanged("a host that ssh cannot reach", unreachable, 1, "without m3", "No host was changed")
     check("is not taken for lost while its member answers", "--gone" not in unreachable[1], unreachable)
