@@ -109,7 +109,8 @@ def zookeeper(_run, check, made):
 def consul(_run, check, made):
     http = made.members[0].http
 
-    def keep(_):
+    def keep(n):
+        time.sleep(n / 100)  # 400 handshakes at once can exceed the member's timeout on a busy host
         session = http.put("session/create", {"TTL": f"{TTL}s", "NodeChecks": []}).json()["ID"]
         statuses = set()
         for _ in range(5):  # a session ends after twice its TTL
