@@ -24,7 +24,6 @@ struct truth *truth_new(struct mem *mem)
     map_init(&t->leases_by_id, mem);
     t->slots = sim_grow(mem, t->slots, &t->slots_capacity, 1, sizeof *t->slots);
     t->slots[0] = (struct truth_slot){.revision = 1};
-    t->revisions = sim_grow(mem, t->revisions, &t->revisions_capacity, 2, sizeof *t->revisions);
     return t;
 }
 
@@ -35,7 +34,6 @@ void truth_free(struct truth *t)
     arena_release(&t->arena);
     mem_free(t->mem, t->keys, t->keys_capacity * sizeof *t->keys);
     mem_free(t->mem, t->events, t->events_capacity * sizeof *t->events);
-    mem_free(t->mem, t->revisions, t->revisions_capacity * sizeof *t->revisions);
     mem_free(t->mem, t->slots, t->slots_capacity * sizeof *t->slots);
     mem_free(t->mem, t->leases, t->leases_capacity * sizeof *t->leases);
     mem_free(t->mem, t, sizeof *t);
@@ -86,14 +84,21 @@ const struct truth_slot *truth_at_slot(const struct truth *t, uint64_t slot)
 
 uint32_t truth_seek(const struct truth *t, int64_t revision)
 {
-    if (revision <= 1)
-        return 0;
-    return revision > t->revision ? t->events_count : t->revisions[revision];
+    uint32_t low = 0;
+    for (uint32_t high = t->events_count; low < high;) {
+        uint32_t middle = low + (high - low) / 2;
+        if (t->events[middle]->mod < revision)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
 }
 
 uint64_t truth_slot_of(const struct truth *t, int64_t revision)
 {
-    return revision <= 1 || revision > t->revision ? 0 : t->events[t->revisions[revision]]->slot;
+    uint32_t at = truth_seek(t, revision);
+    return at < t->events_count && t->events[at]->mod == revision ? t->events[at]->slot : 0;
 }
 
 struct truth_lease *truth_lease(const struct truth *t, int64_t id)
@@ -176,9 +181,6 @@ static void close_revision(struct truth *t)
     if (t->open == 0)
         return;
     t->revision++;
-    t->revisions = sim_grow(t->mem, t->revisions, &t->revisions_capacity, (uint32_t)t->revision + 1,
-                            sizeof *t->revisions);
-    t->revisions[t->revision] = t->events_count - t->open;
     t->open = 0;
 }
 
@@ -347,6 +349,8 @@ static void model_cluster(struct truth *t, const struct command *command)
         apply_tick(t, command);
     else if (command->kind == COMMAND_ALARM)
         alarm_note(t, command);
+    else if (command->kind == COMMAND_RAISE) /* a recovery; the services' models do not follow */
+        t->compacted = t->revision = (int64_t)RAISE_FLOOR(command);
 }
 
 /* A model for each service that simulated clients use. Encoding, validation and costs come from the

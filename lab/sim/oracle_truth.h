@@ -79,8 +79,6 @@ struct truth {
     struct truth_version **events; /* in order */
     uint32_t events_count;
     uint32_t events_capacity;
-    uint32_t *revisions; /* by revision: its first event */
-    uint32_t revisions_capacity;
     struct truth_slot *slots; /* by slot; 0: the beginning */
     uint32_t slots_capacity;
     struct truth_lease **leases; /* in order of their grants */

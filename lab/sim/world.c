@@ -40,7 +40,7 @@ static uint64_t op_now(struct world *world)
 
 uint64_t sim_wall_ms(uint64_t ns)
 {
-    return UINT64_C(1700000000000) + ns / MS;
+    return UINT64_C(1800000000000) + ns / MS;
 }
 
 static uint16_t op_wall_error(struct world *world)

@@ -45,6 +45,7 @@ enum status database_status(const struct database *database, struct text *error,
                             struct database_status *ret_status) MUST_CHECK;
 
 struct database_change {
+    bool keep_revisions;     /* the cluster does not raise its counters (machine/raise.h) */
     int64_t bump;            /* added to the revision */
     bool mark_compacted;     /* compact at the new revision, so that watchers must list again */
     bool lease_checkpoints;  /* load RemainingTTL */

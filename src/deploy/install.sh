@@ -13,7 +13,7 @@ usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--new-member] [--know
           [--may-stop yes|no] [--keep-root-hash]
        $0 --stop
        $0 --check-restore [--data-bytes N] [--file-bytes N]
-       $0 --restore FILE --bump-revision N [--without NAME,...] [--force]
+       $0 --restore FILE [--without NAME,...] [--force]
   --force         restart a member that the quorum needs, overwrite unknown settings, or restore a running member
   --keep-data     this host's data is meant for $name, although it had another name or cluster token
   --new-peer-url  the cluster has the folder's peer URL, from synod member update
@@ -28,6 +28,7 @@ usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--new-member] [--know
   --data-bytes    the size of the restored data
   --file-bytes    the size of the snapshot, which will be copied beside this script
   --restore       restore a snapshot, move the old data aside, and do not start
+  --bump-revision as for synod snapshot restore; not needed
   --without       leave these members out of the restored cluster
 Exit codes: 0 success, 1 failure, 2 usage error, 3 the restart must wait, because the quorum needs the member,
 4 the restart must wait, because the member does not say whether the quorum needs it."
@@ -578,7 +579,7 @@ restore_into() {
     said=$(without_variables "$program" snapshot restore "$snapshot" --data-dir "$1" --name "$name" --initial-cluster "${members%,}" \
         --initial-cluster-token "$(setting ETCD_INITIAL_CLUSTER_TOKEN "$wanted")" \
         --initial-advertise-peer-urls "$(setting ETCD_INITIAL_ADVERTISE_PEER_URLS "$wanted")" \
-        --root-password-hash-file "$here/root.hash" --bump-revision "$bump" --mark-compacted \
+        --root-password-hash-file "$here/root.hash" ${bump:+--bump-revision "$bump"} \
         ${engine:+--engine "$engine"} ${compression:+--value-compression "$compression"} 2>&1) && return 0
     rm -rf "$1"
     say "$said" >&2
@@ -678,7 +679,7 @@ done
 if [ -n "$snapshot" ]; then
     [ "$unit" = synod ] || misused "--restore is for members"
     [ -z "$stop" ] || misused "--stop conflicts with --restore"
-    case $bump in '' | *[!0-9]*) misused "--restore needs --bump-revision with the number that synod archive export prints" ;; esac
+    case $bump in *[!0-9]*) misused "--bump-revision needs a number" ;; esac
     ! is_listed "$name" "$without" || misused "--without names this member"
 elif [ -n "$bump$without" ]; then
     misused "--bump-revision and --without need --restore"

@@ -406,6 +406,9 @@ static const struct command_type types[] = {
                                 .code = code_tick,
                                 .authorize = authorize_tick,
                                 .apply = apply_tick},
+    [INDEX_OF(COMMAND_RAISE)] = {.cluster_version = CLUSTER_VERSION_RAISE,
+                                 .code = code_raise,
+                                 .apply = apply_raise},
 };
 
 const struct service cluster_service = {.types = types, .types_count = COUNT_OF(types)};

@@ -7,6 +7,7 @@
 #include "machine/auth/authorize.h"
 #include "machine/fence.h"
 #include "machine/machine.h"
+#include "machine/raise.h"
 #include "machine/timestamps.h"
 
 /* One kind of command. The machine calls code, check, authorize, footprint, cost and apply in this
@@ -70,6 +71,8 @@ struct service {
     enum status (*loaded)(struct machine *machine, bool backup);
     /* See machine_overtake. The service's counter must be in a row whose key has one byte. */
     void (*overtake)(struct machine *machine, const struct machine *other, uint32_t restores);
+    /* History may have been lost: raises the service's counters to machine_raised_to. */
+    void (*raised)(struct machine *machine);
     /* A reconfiguration (COMMAND_ERA) was applied. */
     void (*reconfigured)(struct machine *machine);
     /* A user was deleted. */

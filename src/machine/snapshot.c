@@ -42,6 +42,8 @@ static void code_machine(struct codec *c, struct machine *machine, uint8_t kind,
         code_cluster(c, machine, format);
         if (format >= FORMAT_BEFORE_VERSIONS + USERS_CLUSTER_VERSION)
             code_users(c, &machine->users);
+        if (format >= FORMAT_BEFORE_VERSIONS + CLUSTER_VERSION_RAISE)
+            code_raise_state(c, machine);
     }
     if (format < FORMAT_BEFORE_VERSIONS + CLOCK_CLUSTER_VERSION)
         return;

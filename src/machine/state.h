@@ -81,6 +81,8 @@ struct machine {
     struct users stand_in; /* zero without setup_require; not replicated */
     struct lease_writer lease_writers[LEASE_WRITERS]; /* not replicated */
     struct era era;
+    bool awaits_raise; /* this and the next: see raise.h */
+    uint64_t raised_to;
     uint64_t members_changes;                  /* since machine_new; not replicated */
     struct digest_point points[DIGEST_POINTS]; /* this member's own, by slot; not replicated */
     struct digest_ring recent;                 /* by slot; not replicated */
@@ -123,6 +125,11 @@ void digests_release(struct machine *machine);
 void cluster_release(struct machine *machine);
 /* Encodes or decodes the cluster and its configuration in the machine's record of a snapshot. */
 void code_cluster(struct codec *c, struct machine *machine, uint16_t format);
+
+/* raise.c: the fields in the machine's record of a snapshot, and the type of COMMAND_RAISE. */
+void code_raise_state(struct codec *c, struct machine *machine);
+void code_raise(struct codec *c, struct command *command);
+enum refusal apply_raise(struct machine *machine, const struct command *command);
 
 /* operation/: PUT, DELETE, RANGE and TXN. These functions implement their command types
  * (service.h), and serve other services whose commands carry a transaction. */

@@ -26,7 +26,7 @@ static uint64_t now_ms(const struct local_member *m)
 
 /* --- The record ------------------------------------------------------------------------------- */
 
-/* Changes with a restore or a forced recovery, after which revisions may be used again. */
+/* Changes with a restore or a forced recovery, which discards the history of revisions. */
 static uint64_t history_id(const struct local_member *m)
 {
     return hash_fold(hash_fold(m->identity.cluster, m->identity.disk), m->identity.generation);

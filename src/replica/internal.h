@@ -9,6 +9,7 @@
 #ifndef SYNOD_REPLICA_INTERNAL_H
 #define SYNOD_REPLICA_INTERNAL_H
 
+#include "machine/service.h"
 #include "replica/attachment.h"
 #include "replica/message.h"
 #include "replica/proposals/state.h"
@@ -114,6 +115,7 @@ struct replica {
     struct download *download;
     struct catchup *catchup;
     struct cluster_version *version;
+    struct raise *raise; /* NULL until a raise is proposed */
     struct admission *admission;
     struct service_time *service_time;
     struct log_clock *log_clock;
@@ -190,6 +192,11 @@ bool members_vote(const struct replica *r);
 bool members_removed(const struct replica *r, uint16_t node);
 /* True if the log does not list this member: it has not joined yet, or was removed. */
 bool members_outside(const struct replica *r);
+/* The cluster was restored, and has not raised its counters yet. A recovery raises them itself. */
+static inline bool raise_is_due(const struct replica *r)
+{
+    return machine_awaits_raise(r->machine) && !r->config.alone;
+}
 
 /* --- links.c ---------------------------------------------------------------------------------- */
 

@@ -4,6 +4,8 @@
  */
 #include "sim/znode/oracle.h"
 
+#include "sim/restore.h"
+
 bool tree_stat_equal(const struct znode_stat *a, const struct znode_stat *b)
 {
     return memcmp(a, b, offsetof(struct znode_stat, children) + sizeof a->children) == 0;
@@ -77,6 +79,8 @@ void tree_oracle_back_up(struct tree_oracle *o, struct machine *machine)
         return;
     struct machine_saver *saver = machine_save_extras(machine, &size);
     o->backup_zxid = znode_zxid(machine);
+    o->backup_era = *machine_era(machine);
+    o->backup_era.slot = 0;
     buffer_clear(&o->backup);
     while (machine_save_next(saver, &o->backup))
         continue;
@@ -85,8 +89,7 @@ void tree_oracle_back_up(struct tree_oracle *o, struct machine *machine)
 
 static void restore(struct tree_oracle *o)
 {
-    struct machine *machine =
-        machine_new(o->w->mem, &(struct era){.number = 1, .cluster_version = 1});
+    struct machine *machine = machine_new(o->w->mem, &o->backup_era);
     struct machine_loader *loader = machine_load_extras(machine);
     enum status status = machine_load_piece(loader, buffer_bytes(&o->backup));
     bool whole = machine_load_end(loader) == STATUS_OK && status == STATUS_OK;
@@ -98,6 +101,7 @@ static void restore(struct tree_oracle *o)
                      node.creates == v->creates && bytes_equal(node.data, v->data);
     }
     struct znode_totals totals = znode_totals(machine);
+    sim_raise(o->w->mem, machine, sim_wall_ms(0));
     demand(o, whole, "tree", "a backup does not give the tree back");
     demand(o, znode_zxid(machine) > o->model->zxid, "zxid",
            "a restored backup is behind what clients have seen");

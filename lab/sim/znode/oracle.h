@@ -29,6 +29,7 @@ struct tree_oracle {
     uint64_t acknowledged; /* the highest zxid of an acknowledged write */
     struct buffer backup;
     uint64_t backup_zxid;
+    struct era backup_era;
 };
 
 struct tree_watch {

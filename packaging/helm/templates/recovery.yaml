@@ -67,9 +67,6 @@ data:
                 - snapshot
                 - restore
                 - /backup/restore.db
-                # The manual takes this from the export. For a snapshot file, add 1000000000 for each restore since it was saved.
-                - --bump-revision=1000000000
-                - --mark-compacted
                 - --data-dir=/var/lib/synod/data
                 - --name={{ $name }}-0
                 - --initial-advertise-peer-urls={{ $url }}

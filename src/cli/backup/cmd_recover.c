@@ -15,6 +15,7 @@ static const struct options_spec spec = {
         "surviving member, which must be stopped. That member becomes a cluster of one, to which "
         "you\n"
         "then add new members. The command shows what may be lost, and asks for confirmation.\n"
+        "It raises the revision above all earlier ones, and watchers read their keys again.\n"
         "Copy the directory first. doc/operations/quorum-lost.md describes the whole procedure.\n"
         "\n"
         "After damage to the log or a snapshot, it continues from the intact part, also from "
@@ -58,10 +59,7 @@ static void describe_damage(const struct recovery_report *report)
     else if (report->salvaged)
         printf("loses     any later entries; the files show none, but damage can hide them\n");
     if (report->salvaged)
-        printf("          Lost entries may have been acknowledged, and their revisions will be "
-               "reused.\n"
-               "          Restart clients that watch or cache keys, and distrust earlier fencing "
-               "tokens.\n"
+        printf("          Lost entries may have been acknowledged.\n"
                "          If a backup is newer than the log above, restore that instead.\n");
     if (report->kept[0] != '\0')
         printf("keeps     the old files in %s, in the data directory\n", report->kept);

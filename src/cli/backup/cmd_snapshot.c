@@ -19,10 +19,14 @@ static const struct option flags[] = {
      .hint = "URL,...", .help = "the member's peer URLs, as in --initial-cluster"},
     {"engine", OPTION_STRING, .preset = ENGINE_DEFAULT, .choice = engine_choice,
      .help = "consensus algorithm of the new cluster"},
+    {"keep-revisions", OPTION_BOOL,
+     .help = "make an exact copy with its history, for a migration or to read old data. Clients "
+             "that have seen later revisions would see them again"},
     {"bump-revision", OPTION_NUMBER, .preset = "0", .maximum = INT64_C(1) << 60, .hint = "N",
-     .help = "add N to the revision and the term, so that clients never see them decrease"},
+     .help = "as in etcdutl: add N to the revision and the term. Not needed, because a restore "
+             "raises them"},
     {"mark-compacted", OPTION_BOOL,
-     .help = "mark all history as compacted, so that watchers must read the keys again"},
+     .help = "as in etcdutl: mark all history as compacted, even with --keep-revisions"},
     {"lease-checkpoints", OPTION_BOOL,
      .help = "keep the remaining time of leases instead of their full TTL"},
     {"value-compression", OPTION_STRING, .preset = "auto", .hint = "MODE",
@@ -43,7 +47,7 @@ static const struct options_spec spec = {
     .summary = "save, inspect, verify or restore a backup of the database",
     .arguments = "save FILE | status FILE | verify FILE | restore FILE",
     .description =
-        "Snapshots have etcd's format, and keep revisions and leases. etcd's tools can restore "
+        "Snapshots have etcd's format, with revisions and leases. etcd's tools can restore "
         "Synod's\n"
         "snapshots. Synod can restore etcd's, and the file member/snap/db of a stopped etcd.\n"
         "  save     downloads a snapshot from the first endpoint that has a quorum. If none has,\n"
@@ -55,11 +59,9 @@ static const struct options_spec spec = {
         "  verify   restores the snapshot in memory, to check it.\n"
         "  restore  creates one member's data directory. Run it with the same file for each member "
         "of\n"
-        "           the new cluster, then start them with synod serve --data-dir. If clients have "
-        "seen\n"
-        "           later revisions, add --bump-revision 1000000000 "
-        "--mark-compacted. Add another\n"
-        "           1000000000 for each restore since the snapshot was taken.\n"
+        "           the new cluster, then start them with synod serve --data-dir. The cluster "
+        "raises\n"
+        "           its revision above all earlier ones, and watchers read their keys again.\n"
         "           For a cluster from synod init, use synod apply --ssh --restore "
         "instead.\n" SAVE_EXIT_HELP,
     .examples = "  synod snapshot save backup.db\n"
@@ -205,7 +207,8 @@ static enum exit_code restore(const struct database *database, const struct opti
     struct identity identity;
     const char *directory = options_string(options, "data-dir");
     const char *hash_file = options_string(options, "root-password-hash-file");
-    struct database_change change = {.bump = options_number(options, "bump-revision"),
+    struct database_change change = {.keep_revisions = options_bool(options, "keep-revisions"),
+                                     .bump = options_number(options, "bump-revision"),
                                      .mark_compacted = options_bool(options, "mark-compacted"),
                                      .lease_checkpoints =
                                          options_bool(options, "lease-checkpoints"),
@@ -227,7 +230,7 @@ static enum exit_code restore(const struct database *database, const struct opti
         print_safely(stderr, "synod snapshot: %s\n", why);
         return EXIT_CODE_FAILED;
     }
-    if (change.bump > 0 && !change.mark_compacted)
+    if (change.keep_revisions && change.bump > 0 && !change.mark_compacted)
         fputs("Without --mark-compacted, watchers are not told to read the keys again.\n", stderr);
     if (!database->summed)
         fputs("warning: this file has no checksum, like a database from etcd's data directory. If "
@@ -243,6 +246,8 @@ static enum exit_code restore(const struct database *database, const struct opti
     if (restored.znodes > 0)
         printf(" and %" PRIu64 " znode%s", COUNTED(restored.znodes));
     print_safely(stdout, " into %s, at revision %" PRId64 ".\n", directory, restored.revision);
+    if (!change.keep_revisions)
+        puts("When the cluster starts, it raises the revision and discards the history.");
     print_consul_data(&restored);
     print_users(database);
     print_passwords(&restored, change.root_hash != NULL);
@@ -296,7 +301,7 @@ static enum exit_code run(struct options *options)
     warn_unless_verb(options,
                      "data-dir name initial-cluster initial-cluster-token "
                      "initial-advertise-peer-urls engine bump-revision mark-compacted "
-                     "lease-checkpoints value-compression root-password-hash-file",
+                     "keep-revisions lease-checkpoints value-compression root-password-hash-file",
                      "restore");
     warn_unless_verb(options, "skip-hash-check", "status verify restore");
     if (strcmp(verb, "status") == 0 || strcmp(verb, "verify") == 0 || strcmp(verb, "restore") == 0)

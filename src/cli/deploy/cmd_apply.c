@@ -29,8 +29,7 @@ static const struct option flags[] = {
     {"restore", OPTION_STRING, .group = "Restore", .hint = "FILE",
      .help = "with --ssh: stop all members, and replace their data with this snapshot"},
     {"bump-revision", OPTION_NUMBER, .preset = "0", .maximum = INT64_MAX / 2,
-     .help =
-         "raise the restored revision by at least this much, as synod archive export prints it"},
+     .help = "as for synod snapshot restore. Not needed, because a restore raises the revision"},
     {"gone", OPTION_LIST, .hint = "NAME,...",
      .help = "restore without these members, which must never start with their old data"},
     {"yes", OPTION_BOOL, .help = "restore without asking for confirmation"},

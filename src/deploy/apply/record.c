@@ -8,9 +8,9 @@
  *     moved "PREFIX"            the cluster has given this prefix to another shard
  *     received "PREFIX"         it has received this prefix from another shard
  *     archiver HOST             the archiver was installed there
- *     restore REVISION          a restore has begun, which starts at this revision
- *     restoring REVISION        it may have replaced a host's data
- *     restored REVISION         it has replaced the data of all hosts, or was given up
+ *     restoring NUMBER          the restore of this time, in ms, may have replaced a host's data
+ *     restored NUMBER           it has replaced the data of all hosts, or was given up
+ *     restore NUMBER            from earlier releases; ignored
  *
  * A file that cannot be read or understood forbids a bootstrap too. The order of the other lines
  * does not matter, so both sides of a merge count, even between conflict markers. */

@@ -1,11 +1,8 @@
 /*
  * Restores all members from one snapshot (restore.h).
  *
- * Invariants: DIR/bootstrapped has the new revision before any host is changed. All members are
+ * Invariants: DIR/bootstrapped records the restore before any data is moved. All members are
  * stopped before any data is moved, and all are restored before any is started.
- *
- * A repeated run begins anew, with a higher revision. That changes the generation, so its members
- * never link with those of an interrupted run.
  */
 #include "deploy/apply/restore.h"
 
@@ -20,13 +17,15 @@
 #include "deploy/init.h"
 #include "member/offline.h"
 #include "net/http/client.h"
+#include "world/log.h"
 #include "world/real.h"
 
-#define RECORD_KIND "restore"
-#define MARGIN INT64_C(1000000000) /* for writes that nothing has reported */
 #define REVISION_MAX (INT64_C(1) << 60)
 /* A restore overwrites any settings. The list of stamps also drops the advice for a run by hand. */
 #define UNATTENDED "--force", "--known-stamps", "none"
+#define SKEW_MS                                                                                    \
+    (UINT64_C(24) * 3600 * 1000) /* by which this clock may be ahead of the members'               \
+                                  */
 #define METRICS_BYTES_MAX ((size_t)16 * 1024 * 1024)
 
 struct restore {
@@ -37,7 +36,6 @@ struct restore {
     uint64_t file_bytes;
     uint64_t data_bytes; /* that the restore writes on each host */
     int64_t highest;     /* of all known revisions */
-    int64_t revision;    /* at which the restored cluster starts */
     member_set running;  /* when the run began */
     bool had_quorum;
     struct lines warnings;
@@ -107,21 +105,6 @@ static void know(struct restore *r, int64_t revision)
 {
     if (revision > r->highest)
         r->highest = revision;
-}
-
-static bool read_record(struct restore *r)
-{
-    struct lines earlier = record_lines(r->apply, RECORD_KIND);
-    for (size_t i = 0; i < earlier.count; i++) {
-        struct reader digits = reader_of(bytes_text(earlier.of[i]));
-        know(r, (int64_t)read_digits(&digits, 10, REVISION_MAX));
-        if (!reader_done(&digits))
-            return text_fail(&r->apply->why,
-                             "%s is damaged: \"" RECORD_KIND " %s\" should name the revision of an "
-                             "earlier restore. Correct that line.",
-                             r->apply->record_path, earlier.of[i]);
-    }
-    return true;
 }
 
 /* The metrics port needs no quorum, login or valid certificate. */
@@ -207,15 +190,15 @@ static bool survey(struct restore *r)
     return !r->had_quorum || check_unlisted(r);
 }
 
-static bool choose_revision(struct restore *r)
+/* A member that reports less does not serve the restored data. A revision that is ahead of the
+ * clock proves nothing, because the raise cannot know it. */
+static int64_t least_revision(const struct restore *r)
 {
-    if (r->highest > REVISION_MAX - MARGIN || r->request->bump > REVISION_MAX - r->found.revision)
-        return text_fail(&r->apply->why, "the restored revision would exceed %" PRId64 ".",
-                         REVISION_MAX);
-    r->revision = r->highest + MARGIN;
-    if (r->found.revision + r->request->bump > r->revision)
-        r->revision = r->found.revision + r->request->bump;
-    return true;
+    uint64_t now_ms = log_wall_us() / 1000;
+    int64_t least = (int64_t)raise_floor_at(now_ms - SKEW_MS);
+    if (r->highest >= least && r->highest < (int64_t)raise_floor_at(now_ms))
+        least = r->highest + 1;
+    return least > r->found.revision ? least : r->found.revision + 1;
 }
 
 static bool lock_hosts(struct restore *r)
@@ -257,10 +240,8 @@ static void show_plan(const struct restore *r)
     remote_say(apply, "%s is intact: revision %" PRId64 ", %" PRIu64 " key%s, %" PRIu32 " user%s.",
                r->request->file, r->found.revision, COUNTED(r->found.keys),
                COUNTED(r->found.users));
-    remote_say(apply,
-               "The restore stops %s, moves the old data aside, and starts at revision %" PRId64
-               ".",
-               names(r, present(r), ", "), r->revision);
+    remote_say(apply, "The restore stops %s, moves the old data aside, and raises the revision.",
+               names(r, present(r), ", "));
     remote_say(
         apply,
         "All writes after the snapshot are lost. Listed users get the passwords in %s/secrets.",
@@ -299,16 +280,13 @@ static bool prepare(struct restore *r)
                          apply->description.path);
     struct plan_view *before = arena_alloc(&apply->arena, sizeof *before);
     *before = apply->view; /* later rounds must not remember the old cluster */
-    bool good = verify(r) && read_record(r) && lock_hosts(r) && survey(r) && choose_revision(r) &&
-                check_hosts(r);
+    bool good = verify(r) && lock_hosts(r) && survey(r) && check_hosts(r);
     good = good && moves_allow_restore(apply, r->request->file, r->had_quorum, &r->warnings);
     apply->view = *before;
     if (!good || !checkout_allows(apply))
         return false;
     show_plan(r);
-    return apply->dry_run ||
-           (confirm(r) &&
-            record_append(apply, RECORD_KIND, arena_print(&apply->arena, "%" PRId64, r->revision)));
+    return apply->dry_run || confirm(r);
 }
 
 /* --- Changes ---------------------------------------------------------------------------------- */
@@ -378,7 +356,7 @@ static bool stop_all(const struct restore *r)
     return false;
 }
 
-/* Returns the revision of a restore that may have reached only some hosts, or NULL. */
+/* Returns the number of a restore that may have reached only some hosts, or NULL. */
 static const char *unfinished(struct apply *apply)
 {
     struct lines begun = record_lines(apply, "restoring");
@@ -392,8 +370,8 @@ static const char *unfinished(struct apply *apply)
 
 static bool end_unfinished(struct apply *apply)
 {
-    for (const char *revision; (revision = unfinished(apply)) != NULL;) {
-        if (!record_append(apply, "restored", revision))
+    for (const char *number; (number = unfinished(apply)) != NULL;) {
+        if (!record_append(apply, "restored", number))
             return false;
     }
     return true;
@@ -414,20 +392,21 @@ enum exit_code rollout_unless_restoring(struct apply *apply)
 static bool restore_all(const struct restore *r)
 {
     struct apply *apply = r->apply;
-    const char *arguments[] = {
-        UNATTENDED,
-        "--restore",
-        REMOTE_FILE,
-        "--bump-revision",
-        arena_print(&apply->arena, "%" PRId64, r->revision - r->found.revision),
-        r->request->gone != 0 ? "--without" : NULL,
-        names(r, r->request->gone, ","),
-        NULL};
-    const char *revision = arena_print(&apply->arena, "%" PRId64, r->revision);
+    const char *arguments[10] = {UNATTENDED, "--restore", REMOTE_FILE};
+    const char **next = arguments + 5;
+    if (r->request->bump != 0) {
+        *next++ = "--bump-revision";
+        *next++ = arena_print(&apply->arena, "%" PRId64, r->request->bump);
+    }
+    if (r->request->gone != 0) {
+        *next++ = "--without";
+        *next = names(r, r->request->gone, ",");
+    }
+    const char *number = arena_print(&apply->arena, "%" PRIu64, log_wall_us() / 1000);
     apply->gone = r->request->gone;
     apply->checkout.is_restored = true;
     record_restoring(apply, true);
-    member_set restored = record_append(apply, "restoring", revision)
+    member_set restored = record_append(apply, "restoring", number)
                               ? on_hosts(r, present(r), "Restoring", arguments, r->request->file)
                               : 0;
     if (restored == present(r))
@@ -460,7 +439,7 @@ bool restore_run(struct apply *apply, const struct restore_request *request, int
         lines_add(&apply->arena, &apply->installed, name);
         (void)unlink(arena_print(&apply->arena, "%s/%s/" UNREPORTED, apply->directory, name));
     }
-    *ret_revision = r.revision;
+    *ret_revision = least_revision(&r);
     link_close(apply);
     return true;
 }

@@ -11,8 +11,8 @@ struct restore_request {
 };
 
 /* Stops, restores and starts all members that are not gone. In a dry run, it only prints the plan.
- * The members should then have `*ret_revision`. After a restore, `apply` no longer lists gone hosts
- * that still answer. False: `why` has the reason. */
+ * The members should then have at least `*ret_revision`. After a restore, `apply` no longer lists
+ * gone hosts that still answer. False: `why` has the reason. */
 bool restore_run(struct apply *apply, const struct restore_request *request, int64_t *ret_revision);
 /* Like rollout_run for all hosts, but it refuses after an interrupted restore. */
 enum exit_code rollout_unless_restoring(struct apply *apply);

@@ -128,6 +128,10 @@ static enum round check_revision(struct apply *apply, size_t index, int64_t plan
     int64_t revision = status->header != NULL ? status->header->revision : 0;
     if (revision >= planned)
         return ROUND_OK;
+    if (status->n_errors > 0) {
+        text_print(&apply->why, "%s to serve clients", apply->description.members[index].name);
+        return ROUND_WAIT;
+    }
     text_print(&apply->why,
                "%s has revision %" PRId64 " instead of at least %" PRId64 ", so it does not serve "
                "the restored data.\nOn its host, `systemctl cat synod` and /etc/default/synod show "
@@ -139,7 +143,7 @@ static enum round check_revision(struct apply *apply, size_t index, int64_t plan
 enum exit_code verify_restore(struct apply *apply, int64_t revision)
 {
     uint64_t deadline_ms = now_ms() + apply->timeout_ms;
-    remote_say(apply, "Waiting for the members to report revision %" PRId64, revision);
+    remote_say(apply, "Waiting for the members to serve the restored data");
     for (size_t i = 0; i < apply->description.members_count;) {
         arena_reset(&apply->round);
         enum round round =

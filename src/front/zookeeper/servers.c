@@ -56,7 +56,8 @@ static bool clients_have_written(const struct machine *machine)
            root.stat.pzxid != 0;
 }
 
-/* An import raises the zxid, even if it copies only the root. So does a restore with a bump. */
+/* An import raises the zxid, even if it copies only the root. So does a restore or recovery,
+ * even for a tree that was never used. */
 static enum zookeeper_tree classify_tree(struct zk_front *front)
 {
     const struct machine *machine = zk_machine(front);
@@ -66,7 +67,9 @@ static enum zookeeper_tree classify_tree(struct zk_front *front)
         return ZOOKEEPER_TREE_MISSING;
     if (store_lease_get(store, import_lease(IMPORT_FINISHED, FINISHED_ZOOKEEPER), &record))
         return ZOOKEEPER_TREE_IMPORTED;
-    if (znode_zxid(machine) >= ZXID_BUMP || (!front->needs_import && clients_have_written(machine)))
+    bool written = clients_have_written(machine);
+    bool skipped = znode_zxid(machine) >= ZXID_BUMP && (written || machine_raised_to(machine) == 0);
+    if (skipped || (!front->needs_import && written))
         return ZOOKEEPER_TREE_UNCERTAIN;
     return ZOOKEEPER_TREE_MISSING;
 }

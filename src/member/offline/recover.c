@@ -1,9 +1,9 @@
 /* Disaster recovery: one member continues alone after its cluster has lost its quorum.
  *
  * The replica starts without links and counts itself as every quorum. Like a new leader, it commits
- * all that it had accepted. It then commits a configuration without the other members. The result
- * is an ordinary log. After damage, all this happens in a copy of the intact data (salvage.h,
- * staging.h).
+ * all that it had accepted. It then commits a configuration without the other members, and raises
+ * the counters in the same entry. The result is an ordinary log. After damage, all this happens in
+ * a copy of the intact data (salvage.h, staging.h).
  *
  * Invariant: the identity gets a new generation before anything is committed. The other members
  * refuse that generation, so this member never rejoins them, even if recovery is interrupted. */
@@ -13,6 +13,7 @@
 #include "journal/journal.h"
 #include "member/offline/salvage.h"
 #include "member/offline/staging.h"
+#include "replica/raise.h"
 #include "service/local/part.h"
 
 #define HEARTBEAT_NS UINT64_C(10000000) /* there are no peers to wait for */
@@ -347,7 +348,7 @@ static void on_ready(void *owner)
 {
     struct recovery *recovery = owner;
     request_init(&recovery->request, on_alone);
-    replica_go_alone(recovery->offline.replica, &recovery->request);
+    replica_recover_alone(recovery->offline.replica, &recovery->request);
 }
 
 static bool go_alone(struct recovery *recovery)
@@ -380,6 +381,9 @@ static bool forget_peers(struct recovery *recovery)
 
 bool recovery_run(struct recovery *recovery)
 {
+    struct world *world = real_world_world(recovery->offline.real);
+    if (raise_floor_at(world->ops->wall_ms(world)) == 0)
+        return text_fail(recovery->error, RAISE_CLOCK_WRONG);
     if (!uses_copy(recovery))
         return staging_keep_damaged(recovery->directory, recovery->error) && go_alone(recovery) &&
                forget_peers(recovery);

@@ -1,6 +1,6 @@
 /* Writes a backup as a member's directory: an identity, an empty log, and a snapshot of the slot
  * after which the first configuration begins. The member is new although it has state, and
- * bootstraps its cluster as usual.
+ * bootstraps its cluster as usual. Its first entry raises the counters (machine/raise.h).
  *
  * Invariant: the identity is written last, and no member starts without it (target.h). */
 #include "member/internal.h"
@@ -13,6 +13,7 @@
 #include "service/stream/read.h"
 #include "service/znode/read.h"
 #include "store/import_leases.h"
+#include "world/log.h"
 
 #include <inttypes.h>
 #include <sys/statvfs.h>
@@ -81,6 +82,8 @@ static struct machine *machine_of(const struct database *database,
     users_release(&users);
     if (good) {
         leases_adopt_checkpoints(machine);
+        if (!change->keep_revisions)
+            machine_await_raise(machine);
         machine_apply(machine, FIRST_SLOT, BYTES_EMPTY);
         const struct store *store = machine_store(machine);
         struct consul_totals consul = consul_totals(machine);
@@ -186,21 +189,20 @@ bool restore_try(const struct database *database, struct text *error, struct res
     return restore_measure(database, NULL, error, ret_found, NULL);
 }
 
-/* Patroni rejects a member whose term is below one that it has seen with the same cluster ID. A
- * bump that keeps the revision increasing is larger for each further restore of a backup, and
- * exceeds the number of elections since. Never 0, because in Raft each slot has a term. */
+/* As etcdutl's flag promises, a bump keeps the term increasing even without the raise. Never 0,
+ * because in Raft each slot has a term. */
 static uint64_t first_term(const struct database *database, const struct database_change *change)
 {
     return change->bump > 0 ? min_u64(database_term(database), TERM_MAX) + (uint64_t)change->bump
                             : 1;
 }
 
-/* Members link only if their generations are equal. Without a bump, lease checkpoints, compression
- * and a hash for root, both the state and the generation are those that earlier releases restore.
- */
+/* Members link only if their generations are equal. It is that of earlier releases only if they
+ * restore the same state. They never await a raise, and they change the counters of services. */
 static uint64_t generation_of(const struct database *database, const struct database_change *change,
-                              const struct store *store)
+                              struct machine *machine)
 {
+    const struct store *store = machine_store(machine);
     uint64_t generation =
         hash_bytes((uint64_t)change->bump, bytes_of(database->sum, DATABASE_SUM_SIZE));
     generation = hash_fold(generation, change->mark_compacted);
@@ -210,6 +212,8 @@ static uint64_t generation_of(const struct database *database, const struct data
         generation = hash_fold(generation, CLUSTER_VERSION_LEASE_CHECKPOINTS);
     if (store_compression_enabled(store))
         generation = hash_fold(generation, CLUSTER_VERSION_COMPRESSION);
+    if (machine_awaits_raise(machine) || machine_needs_time(machine))
+        generation = hash_fold(generation, CLUSTER_VERSION_RAISE + machine_awaits_raise(machine));
     if (change->root_hash != NULL) /* the comparison of states does not cover users */
         generation = hash_bytes(generation, bytes_text(change->root_hash));
     return generation | 1;
@@ -219,13 +223,15 @@ bool restore_in_place(const struct database *database, const struct database_cha
                       const char *directory, struct identity *identity, struct text *error,
                       struct restored *ret_restored)
 {
+    if (!change->keep_revisions && raise_floor_at(log_wall_us() / 1000) == 0)
+        return text_fail(error, RAISE_CLOCK_WRONG);
     struct era era = identity_era(identity);
     era.slot = FIRST_SLOT;
     era.round = first_term(database, change);
     struct machine *machine = machine_of(database, change, &era, error, ret_restored);
     if (machine == NULL)
         return false;
-    identity->generation = generation_of(database, change, machine_store(machine));
+    identity->generation = generation_of(database, change, machine);
     struct writing writing = {.status = STATUS_IO};
     target_make_parents(directory);
     bool begun = offline_open(&writing.offline, directory, error) && target_begin(directory, error);

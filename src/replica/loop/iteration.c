@@ -65,9 +65,8 @@ static void poll_links(struct replica *r, uint64_t now)
 
 static void send_reads(struct replica *r)
 {
-    /* A new cluster reconfigures once. Health checks read, and must not succeed just before that.
-     */
-    if (version_cluster_is_new(r))
+    /* A new or restored cluster reconfigures once. No read may succeed before that. */
+    if (version_cluster_is_new(r) || raise_is_due(r))
         return;
     for (uint32_t kind = 0; kind < READS_KINDS; kind++) {
         struct input input = {INPUT_READ, .covered = kind == READS_COVERED,
@@ -214,6 +213,7 @@ void replica_iterate(void *owner)
         replica_step(r, (struct input){.kind = INPUT_TIME});
     lessor_tick(r, now);
     version_tick(r, now, replica_is_lessor(r));
+    raise_tick(r, now);
     log_clock_tick(r, now);
     r->hooks.tick(r->hooks.owner, now);
     install_restate_if_needed(r);

@@ -29,7 +29,7 @@ void admission_init(struct replica *r)
 static bool is_freeing_memory(struct replica *r)
 {
     return store_compacting(machine_store(r->machine)) || compression_backlog(r) > 0 ||
-           version_is_below_floor(r);
+           version_is_below_floor(r) || raise_is_due(r);
 }
 
 static void on_fresh(struct request *request, enum status status, const struct result *result)

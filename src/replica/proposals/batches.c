@@ -3,7 +3,8 @@
  * route to the proposer changes, it is sent again with all later ones, and the state machine drops
  * duplicates. The member that admitted a command answers it when it applies the entry itself.
  * When the pipeline and the open batch are both full, clients' writes wait in queues (queues.h).
- * All requests wait there until the cluster version has reached the floor (version.c).
+ * All requests wait there until the cluster version has reached the floor (version.c), and until a
+ * restored cluster has raised its counters (raise.c).
  *
  * Invariant: batches are sent in sequence order, the only order in which the state machine applies
  * them. */
@@ -247,6 +248,11 @@ static enum status open_add(struct replica *r, struct request *const *requests,
     return STATUS_OK;
 }
 
+static bool holds_writes(const struct replica *r)
+{
+    return version_is_below_floor(r) || raise_is_due(r);
+}
+
 /* The end of the open batch serves as scratch space. */
 static enum status queue_add(struct replica *r, struct request *const *requests,
                              const struct command *commands, struct write_summary *summary)
@@ -261,7 +267,7 @@ static enum status queue_add(struct replica *r, struct request *const *requests,
     struct queued_write *write = queues_add(
         &p->queues, sender, bytes_from(buffer_bytes(&p->open), before), summary, replica_now(r));
     p->open.size = before;
-    if (version_is_below_floor(r))
+    if (holds_writes(r))
         p->held_ns = write->arrived_ns;
     for (uint32_t i = 0; i < summary->count; i++)
         hold_request(r, &write->requests, requests[i], i);
@@ -275,7 +281,7 @@ static uint32_t open_fill(struct replica *r, uint32_t most)
 {
     struct proposals *p = &r->proposals;
     uint32_t moved = 0;
-    if (version_is_below_floor(r))
+    if (holds_writes(r))
         return 0;
     p->overtaken = 0;
     for (; moved < most && !queues_idle(&p->queues); moved++) {
@@ -306,12 +312,11 @@ static bool bypasses_queues(const struct proposals *p, struct sender sender,
            (count == 1 && command_type(commands->kind)->renews && p->overtaken < p->closes_at / 2);
 }
 
-/* Every write waits while the cluster version is below the floor, and then behind those that did.
- */
+/* After writes were held, new ones wait behind them. */
 static bool is_held(const struct replica *r)
 {
     const struct proposals *p = &r->proposals;
-    if (version_is_below_floor(r))
+    if (holds_writes(r))
         return true;
     const struct queued_write *oldest = list_first(&p->queues.by_age, struct queued_write, by_age);
     return oldest != NULL && oldest->arrived_ns <= p->held_ns;
@@ -340,11 +345,16 @@ bool proposals_allow_large(const struct replica *r)
     return r->proposals.entry_max > r->proposals.entry_usual;
 }
 
+void replica_propose_together(struct replica *r, const struct command *commands, uint32_t count)
+{
+    struct write_summary summary = summarize(r, commands, count, false);
+    enum status status = open_add(r, NULL, commands, &summary);
+    ensure(status == STATUS_OK);
+}
+
 void replica_propose(struct replica *r, const struct command *command)
 {
-    struct write_summary summary = summarize(r, command, 1, false);
-    enum status status = open_add(r, NULL, command, &summary);
-    ensure(status == STATUS_OK);
+    replica_propose_together(r, command, 1);
 }
 
 void proposals_announce(struct replica *r)

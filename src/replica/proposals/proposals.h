@@ -90,6 +90,13 @@ struct command reconfigure_command(const struct replica *r, struct era *next,
 /* Proposes that command without waiting for its result. */
 void reconfigure_propose(struct replica *r, struct era *next);
 
+/* --- raise.c: the raise of all counters ------------------------------------------------------- */
+
+/* Proposes the raise, if it is due. */
+void raise_tick(struct replica *r, uint64_t now);
+/* replica_propose for commands that must share an entry. */
+void replica_propose_together(struct replica *r, const struct command *commands, uint32_t count);
+
 /* --- version.c: the cluster version ----------------------------------------------------------- */
 
 /* The fatal error of a member that is too old for its cluster. */

@@ -14,9 +14,10 @@ struct undo {
 struct mutation mutation_begin(struct machine *machine)
 {
     struct consul_cache *cache = consul_cache(machine);
+    uint64_t last = max_u64(cache->indexes.latest, cache->indexes.bump);
     return (struct mutation){.machine = machine,
                              .indexes = &cache->indexes,
-                             .index = max_u64(cache->indexes.latest + 1, INDEX_FIRST),
+                             .index = max_u64(last + 1, INDEX_FIRST),
                              .before = *cache};
 }
 

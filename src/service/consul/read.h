@@ -17,7 +17,7 @@ struct consul_indexes {
     uint64_t checks;
     uint64_t extinction; /* a service lost its last instance */
     uint64_t floor;      /* tombstones up to this index may have been discarded */
-    uint64_t bump;       /* the last RAISE_INDEX: changes below it may have been lost */
+    uint64_t bump;       /* of the last raise: changes below it may have been lost */
 };
 
 const struct consul_indexes *consul_indexes(const struct machine *machine);

@@ -1,8 +1,6 @@
 /* The Consul service as a row of the service table: its command types, costs and timers. */
 #include "service/consul/mutation.h"
 
-/* After a restore or a forced recovery, the index skips the values that clients may have seen. Two
- * restores of one backup start from the same index. */
 #define INDEX_BUMP (UINT64_C(1) << 32)
 #define SEMAPHORE_FLAGS UINT64_C(0xe0f69a2baa414de0) /* set by Consul's client library */
 #define RECORD_COST 512u /* for the fixed fields, and the rows that refer to a record */
@@ -241,23 +239,37 @@ static uint32_t fire(struct machine *machine)
 
 /* --- Snapshots and recovery ------------------------------------------------------------------- */
 
-static uint64_t bump_target(const struct machine *machine)
+/* An unused service stays without rows. Its reads report the raise, and its first change follows
+ * it. */
+static void derive_unused_indexes(struct machine *machine)
 {
-    return min_u64(consul_indexes(machine)->latest + INDEX_BUMP, CONSUL_INDEX_MAX);
+    struct consul_indexes *i = &consul_cache(machine)->indexes;
+    i->keys = i->sessions = i->nodes = i->services = i->checks = i->extinction = i->floor =
+        i->bump = machine_raised_to(machine);
 }
 
-/* Sessions are kept. Ending them would free locks whose holders still rely on their TTL. */
 static enum status loaded(struct machine *machine, bool backup)
 {
+    (void)backup;
     if (!rows_load(machine))
         return STATUS_INVALID;
     tokens_load(machine);
-    if (backup && consul_indexes(machine)->latest != 0) {
-        struct mutation m = mutation_begin(machine);
-        raise_index(&m, bump_target(machine));
-        mutation_end(&m);
-    }
+    if (consul_indexes(machine)->latest == 0)
+        derive_unused_indexes(machine);
     return STATUS_OK;
+}
+
+/* Sessions are kept. Ending them would free locks whose holders still rely on their TTL. */
+static void raised(struct machine *machine)
+{
+    uint64_t latest = consul_indexes(machine)->latest;
+    if (latest == 0) {
+        derive_unused_indexes(machine);
+        return;
+    }
+    struct mutation m = mutation_begin(machine);
+    raise_index(&m, raise_counter(latest, machine_raised_to(machine)));
+    mutation_end(&m);
 }
 
 /* A restore adds INDEX_BUMP, which is enough unless the other has had one more. */
@@ -275,13 +287,6 @@ static void overtake(struct machine *machine, const struct machine *other, uint3
     struct mutation m = mutation_begin(machine);
     raise_index(&m, floor);
     mutation_end(&m);
-}
-
-static bool recovery_command(const struct machine *machine, struct command *ret_command)
-{
-    *ret_command = (struct command){.kind = COMMAND_CONSUL_RAISE_INDEX,
-                                    .payload = CONSUL_PAYLOAD(.index = bump_target(machine))};
-    return consul_indexes(machine)->latest != 0;
 }
 
 static uint64_t visits_under(struct machine *machine, enum row_type type, struct bytes prefix)
@@ -339,7 +344,7 @@ const struct service consul_service = {
     .cache_size = sizeof(struct consul_cache),
     .loaded = loaded,
     .overtake = overtake,
-    .recovery_command = recovery_command,
+    .raised = raised,
     .user_deleted = tokens_remove_user,
     .due = due,
     .fire = fire,

@@ -39,6 +39,9 @@
 /* Five years of 100,000 writes a second, which exceeds any zxid that a client saw in a lost
  * history. */
 #define ZXID_BUMP (UINT64_C(1) << 44)
+/* Added to the floor of a raise (machine/raise.h). Each import adds ZXID_BUMP, as did each restore
+ * up to release 0.7. */
+#define ZXID_RAISED (UINT64_C(1) << 52)
 
 enum znode_error {
     ZNODE_OK = 0,
@@ -183,7 +186,7 @@ struct znode_server {
  *   WRITE     session (id and epoch), ids, hard_quotas, ops; atomic, under one zxid
  *   IMPORT    zxid (the tree's rises above it), sessions, ops; from another tree, ignoring ACLs
  *   ANNOUNCE  server; ignored unless it is a member
- *   BUMP      none; history may be lost, so all sessions end and the zxid grows by ZXID_BUMP */
+ *   BUMP      none; only in old logs: all sessions end, and the zxid grows by ZXID_BUMP */
 struct znode_command {
     struct znode_session session;
     uint64_t zxid;

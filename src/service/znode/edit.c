@@ -222,7 +222,8 @@ void edit_begin(struct edit *e, struct machine *machine, uint64_t floor)
     *e = (struct edit){.machine = machine};
     if (last == 0) {
         make_first_nodes(e);
-        last = ZXID_FIRST;
+        uint64_t raised = machine_raised_to(machine);
+        last = raised != 0 ? ZXID_RAISED + raised : ZXID_FIRST;
     }
     e->zxid = znode_cache(machine)->zxid = (last > floor ? last : floor) + 1;
     edit_put_number(e, znode_key(&key, ZNODE_ROW_ZXID, BYTES_EMPTY), e->zxid);

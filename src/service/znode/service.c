@@ -4,7 +4,8 @@
 #include "service/znode/edit.h"
 
 #define ZNODE_CLUSTER_VERSION CLOCK_CLUSTER_VERSION
-#define NODE_COST 128u /* in addition to path, data and ACL */
+#define SEQUENCE_SKIP 65537u /* a prime, so that every millisecond gives another remainder */
+#define NODE_COST 128u       /* in addition to path, data and ACL */
 #define ZXID_FLOOR_MAX (UINT64_C(1) << 62)
 
 /* --- Before applying ------------------------------------------------------------------------- */
@@ -82,9 +83,14 @@ static void describe(struct text *fields, const struct command *command)
 
 /* --- Applying -------------------------------------------------------------------------------- */
 
-/* After history was lost, raises the zxid and ends all sessions. A session may have ended in the
- * lost history, and must not come back. Its client also could not learn from its watches that nodes
- * were rolled back. */
+/* After history was lost. A session may have ended in the lost history, and must not come back. Its
+ * client also could not learn from its watches that nodes were rolled back. */
+static void end_sessions(struct machine *machine)
+{
+    for (struct znode_session session = {0}; znode_session_next(machine, &session);)
+        (void)znode_session_end(machine, session.id, false);
+}
+
 static void bump(struct machine *machine)
 {
     struct edit e;
@@ -92,8 +98,43 @@ static void bump(struct machine *machine)
         return;
     edit_begin(&e, machine, znode_zxid(machine) + ZXID_BUMP);
     edit_end(&e);
-    for (struct znode_session session = {0}; znode_session_next(machine, &session);)
-        (void)znode_session_end(machine, session.id, false);
+    end_sessions(machine);
+}
+
+/* Curator's cache lists a node's children again only if its cversion has changed, so it would never
+ * see a child that is back. The counter has only 31 bits, too few to follow the clock. A skip that
+ * varies with the time still makes the restores of one backup differ. */
+static void skip_sequence_numbers(struct edit *e)
+{
+    struct keyspace *rows = e->machine->keyspaces[KEYSPACE_ZNODES];
+    uint32_t skip = SEQUENCE_SKIP + (uint32_t)(machine_raised_to(e->machine) % SEQUENCE_SKIP);
+    struct znode_key key;
+    struct bytes next = znode_key(&key, ZNODE_ROW_FAMILY, BYTES_EMPTY);
+    for (struct row row; keyspace_seek(rows, next, &row) && row.key.data[0] == ZNODE_ROW_FAMILY;) {
+        struct reader family = reader_of(row.value);
+        struct znode node = {.parent = true, .creates = read_u32(&family), .stat.pzxid = e->zxid};
+        struct bytes path =
+            bytes_from(znode_key(&key, ZNODE_ROW_FAMILY, bytes_from(row.key, 1)), 1);
+        node.stat.children = read_u32(&family);
+        if (node.creates > 0 && node.creates < INT32_MAX / 2) {
+            node.creates += skip;
+            edit_store_family(e, path, &node);
+        }
+        next = znode_key_add(&key, bytes_of("", 1));
+    }
+}
+
+/* A tree that is still unused gets its first zxid from edit_begin. */
+static void raised(struct machine *machine)
+{
+    struct edit e;
+    if (znode_zxid(machine) == 0)
+        return;
+    edit_begin(&e, machine,
+               raise_counter(znode_zxid(machine), ZXID_RAISED + machine_raised_to(machine)));
+    skip_sequence_numbers(&e);
+    edit_end(&e);
+    end_sessions(machine);
 }
 
 static enum refusal apply(struct machine *machine, const struct command *command)
@@ -175,7 +216,7 @@ static enum status loaded(struct machine *machine, bool backup)
     if (!empty && znode_cache(machine)->zxid <= ZXID_FIRST)
         return STATUS_INVALID;
     if (backup) {
-        bump(machine);
+        end_sessions(machine);
         znode_configure(machine, true); /* its addresses would lead clients to the old cluster */
         arena_reset(&machine->scratch);
     }
@@ -194,12 +235,6 @@ static void overtake(struct machine *machine, const struct machine *other, uint3
         return;
     edit_begin(&e, machine, floor);
     edit_end(&e);
-}
-
-static bool recovery_command(const struct machine *machine, struct command *ret_command)
-{
-    *ret_command = (struct command){.kind = COMMAND_ZNODE_BUMP};
-    return znode_zxid(machine) != 0;
 }
 
 static void reconfigured(struct machine *machine)
@@ -240,7 +275,7 @@ const struct service znode_service = {
     .loaded = loaded,
     .overtake = overtake,
     .reconfigured = reconfigured,
-    .recovery_command = recovery_command,
+    .raised = raised,
     .due = due,
     .fire = fire,
 };

@@ -93,7 +93,7 @@ def to_synod(run, check, source, path):
     etcdctl(source, "snapshot", "save", path)
     etcdctl(source, "role", "revoke-permission", "reader", "z", "a")
     made = run.cluster(3, name="restored")
-    restore(run, made, path)
+    restore(run, made, path, "--keep-revisions")
     made.start()
     check.equal("a cluster of synod goes on with all that etcd had",
                 difference(state(made.members[1], since), state(source, since)), "")
@@ -257,7 +257,7 @@ def million(run):
     etcdctl(source, "snapshot", "save", "theirs.db")
     wanted = summary(source)
     source.kill()
-    timed("restored", lambda: restore(run, made, "theirs.db"))
+    timed("restored", lambda: restore(run, made, "theirs.db", "--keep-revisions"))
     timed("started", made.start)
     timed("saved", lambda: tool(run, run.binary, "snapshot", "save", "ours.db", "--endpoints", ours.endpoint))
     back = to_etcd(run, check, "ours.db", server, utility)

@@ -74,7 +74,7 @@ def recovered_keys(run, check, made, name):
     member = made.members[0]
     before = contents(member, "damaged/*", "snap/*.snap")
     code, text = synod(run, "recover", member.data, "--force")
-    check(f"{name}: the command succeeds", code == 0 and "revisions will be reused" in text, text)
+    check(f"{name}: the command succeeds", code == 0 and "may have been acknowledged" in text, text)
     made.start()
     check(f"{name}: the old files are kept", before <= contents(member, "before-recovery-*/*/*"))
     return keys_of(member)

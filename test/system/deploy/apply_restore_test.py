@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The order, the revision and the refusals of `synod apply --ssh --restore`.
+"""The order, the record and the refusals of `synod apply --ssh --restore`.
 
 Stand-ins for ssh and scp record their calls and change nothing, so the members keep running. deploy_test.py restores real hosts.
 """
@@ -13,11 +13,10 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 import cluster
 from apply_site import Site, host, says
 
-MARGIN = 10**9
 # A call is logged with the number of recorded restores. It fails if it matches the pattern in the file "fail".
 STAND_IN = """#!/bin/sh
 cd "$(dirname "$0")"
-call="$(grep -c "^restore " ../bootstrapped) $(printf %s "${0##*/} $*" | tr '\\n' ' ')"
+call="$(grep -c "^restoring " ../bootstrapped) $(printf %s "${0##*/} $*" | tr '\\n' ' ')"
 printf '%s\\n' "$call" >>calls
 ! printf '%s\\n' "$call" | grep -qEf fail || exit 255
 """
@@ -53,10 +52,7 @@ class Restores:
         return {int(bump) for bump in re.findall(r"--bump-revision (\d+)", " ".join(self.scripts()))}
 
     def recorded(self) -> list[int]:
-        return [int(found) for found in re.findall(r"(?m)^restore (\d+)$", self.site.read("bootstrapped"))]
-
-    def forget(self) -> None:
-        self.site.write("bootstrapped", re.sub(r"(?m)^restore .*\n", "", self.site.read("bootstrapped")))
+        return [int(found) for found in re.findall(r"(?m)^restoring (\d+)$", self.site.read("bootstrapped"))]
 
 
 def refusals(check: cluster.Checks, r: Restores) -> None:
@@ -77,40 +73,32 @@ def refusals(check: cluster.Checks, r: Restores) -> None:
     r.site.describe([1, 2])
     unchanged("a running member that is not listed", r.apply("--yes"), 1, "m3", "does not list it")
     r.site.describe([1, 2, 3])
-    r.site.write("bootstrapped", r.site.read("bootstrapped") + "restore 12x\n")
-    unchanged("a damaged record", r.apply("--yes"), 1, "restore 12x")
-    r.forget()
 
 
 def restores(check: cluster.Checks, r: Restores) -> None:
     """The file has revision 2, and the cluster 4."""
     says(check, "a restore that has changed no data fails", r.apply("--yes"), 1, "m1 has revision 4 instead of")
     check.equal("stops all, restores all, and starts all", r.steps(), STOP + RESTORE + START)
-    check("it is recorded first", all(call.startswith("1 ") for call in r.scripts()), r.scripts())
-    check.equal("it exceeds the members' revision", (r.recorded(), r.bumps()), ([MARGIN + 4], {MARGIN + 2}))
+    check("it is recorded before data is moved", all(call.startswith("1 ") for call in r.scripts() if "--restore" in call), r.scripts())
+    check.equal("it computes no revision", r.bumps(), set())
     says(check, "a failed restore", r.apply("--yes", "--bump-revision=5", fail=f"{host(2)}.*--restore"), 1, "run this command again")
     check.equal("starts no member", r.steps(), STOP + RESTORE[:2])
-    check.equal("a second one exceeds the first, despite the flag", r.bumps(), {2 * MARGIN + 2})
+    check.equal("the flag is passed on", r.bumps(), {5})
     says(check, "a plain run does not start the old cluster", r.site.apply("--ssh"), 1, "a restore was interrupted", "--overwrite")
     says(check, "a host that cannot restore", r.apply("--yes", fail=f"{host(3)}.*--check-restore"), 1, "No host was changed")
     check.equal("stops no member", r.steps(), [])
     says(check, "a failed stop", r.apply("--yes", fail=f"{host(3)}.*--stop"), 1, "no data was moved")
     check.equal("starts the others again", r.steps(), STOP + START[:2])
-    says(check, "a gone host", r.apply("--yes", "--gone=m2", f"--bump-revision={9 * MARGIN}"), 1, "m2 is declared gone, but answers")
+    says(check, "a gone host", r.apply("--yes", "--gone=m2"), 1, "m2 is declared gone, but answers")
     check("is not contacted", not any(host(2) in call for call in r.calls), r.calls)
     check.equal("and is left out", [call.endswith("--without m2") for call in r.scripts() if "--restore" in call], [True, True])
-    check.equal("a higher flag counts", r.bumps(), {9 * MARGIN})
     says(check, "a finished restore lifts that guard", r.site.apply("--ssh", "--dry-run"), 0)
     r.apply("--yes", fail="--restore")
     (r.tools / "fail").write_text("", encoding="utf-8")
     for flags in ["--overwrite"], []:
         says(check, "and so does --overwrite", r.site.apply("--ssh", *flags), 0)
 
-    for numbers, bump, name in (((2, 3), MARGIN + 2, "a member without a quorum reports its revision"), ((1,), MARGIN, "the default")):
-        r.forget()
-        r.site.kill(*numbers)
-        r.apply("--yes", fail="--restore")
-        check.equal(name, r.bumps(), {bump})
+    r.site.kill(1, 2, 3)
     says(check, "a silent host may be lost", r.apply("--yes", fail=host(3)), 1, "--gone m3")
 
 

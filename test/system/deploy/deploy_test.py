@@ -552,12 +552,11 @@ class Scenario:
         saved = list(self.application.keys)
         self.check_archive("the writes before the export", saved)
         *export, restore = self.commands("Restore with synod apply")
-        bump = re.search(r"synod apply .*(--bump-revision \d+)", self.type(export))[1]
-        restore = re.sub(r"--bump-revision \d+", bump, restore)
+        self.type(export)
         passwords = {user: self.deployment.password(user) for user in ("root", "app")}
         self.site.do(""". prod/root.env; synod put app/late 1
             for user in app root; do echo $user-new | tee prod/secrets/$user.password | synod user passwd $user; done""")
-        for _ in range(2):  # the second time, the cluster's revision is above the export's number
+        for _ in range(2):
             self.restore_all(restore, saved, THREE)
         self.check("the backup's passwords do not return", not any(self.deployment.accepts(THREE[0], *one) for one in passwords.items()))
         self.check.equal("the old data is kept", self.on_hosts("ls /var/lib/synod.old-*/identity | wc -l"), ["2"] * 3)

@@ -197,7 +197,7 @@ def first_install(s: Site) -> None:
     (m1.data / "identity").touch()
     s.expect("so is other data", m1.install(), 1, False, "another member or cluster")
     (m1.data / "identity").unlink()
-    for arguments in ["--wrong"], ["--known-stamps"], ["--restore", "a"], ["--without", "m2"], ["--restore", "a", "--bump-revision", "x"]:
+    for arguments in ["--wrong"], ["--known-stamps"], ["--without", "m2"], ["--restore", "a", "--bump-revision", "x"]:
         s.expect(f"so is {arguments}", m1.install(*arguments), 2, False, "usage")
     s.check("they change nothing", not m1.files.exists())
     s.edit("log-level: info", BAD)
@@ -450,7 +450,7 @@ def restore(s: Site) -> None:
     s.synod("put", "a", "saved")
     s.synod("snapshot", "save", "saved.db")
     s.synod("put", "a", "later")
-    flags = "--bump-revision", "1000000000", "--without", "m3"
+    flags = "--without", "m3"
     arguments = "--restore", s.home / "saved.db", *flags
     s.expect("a running member is not restored", m1.install(*arguments), 1, False, "is running")
     m3.install("--stop")
@@ -471,7 +471,7 @@ def restore(s: Site) -> None:
     m1.wait_active()
     m2.wait_active()
     s.check.equal("the cluster has the snapshot", s.synod("get", "a", "--value-only").strip(), "saved")
-    s.check("with the bump", int(json.loads(s.synod("get", "a", "--json"))["header"]["revision"]) > 1000000000)
+    s.check("with a raised revision", int(json.loads(s.synod("get", "a", "--json"))["header"]["revision"]) > 1000000000)
     s.check("and without the member that is gone", "m3" not in s.synod("member", "list"))
 
 

@@ -77,7 +77,7 @@ def check_writes_that_read(check, member, edition):
 def restored(run, path, name, *flags):
     made = run.cluster(size=1, name=name, extra=flags)
     [member] = made.members
-    subprocess.run([run.binary, "snapshot", "restore", path, "--data-dir", member.data, "--name", member.name,
+    subprocess.run([run.binary, "snapshot", "restore", path, "--keep-revisions", "--data-dir", member.data, "--name", member.name,
                     "--initial-cluster", f"{member.name}={member.advertised}", "--initial-advertise-peer-urls", member.advertised,
                     "--initial-cluster-token", made.token, *flags], check=True, capture_output=True, timeout=120)
     return member

@@ -47,7 +47,7 @@ def move(check, kube, main):
     for member in main.members:
         member.data += "-synod"
         flags = member.flags()
-        execute(main.run, "synod", "snapshot", "restore", "etcd.db", *(
+        execute(main.run, "synod", "snapshot", "restore", "etcd.db", "--keep-revisions", *(
             f"{flag}={flags[flags.index(flag) + 1]}" for flag in
             ("--name", "--data-dir", "--initial-cluster", "--initial-cluster-token", "--initial-advertise-peer-urls")))
     main.start()

@@ -295,7 +295,7 @@ def restored_by_etcd(run, check, tool, etcd):
     single.extra = ["--wal-dir", "wal"]
     single.start()
     check.equal("restored with defaults, started with its own name and address", get(member), [b"saved"])
-    check.equal("the revision is the restored one", member.status(30).header.revision, 1002 if bump else 2)
+    check("the revision is raised", member.status(30).header.revision > 10**12)
     single.stop()
 
 

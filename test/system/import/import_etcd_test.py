@@ -202,7 +202,7 @@ def base_revision(run, check):
     compare("mixed", imported("mixed"))
     etcdctl(source, "snapshot", "save", "base.db")
     restored = run.cluster(1, name="restored")
-    restore(run, restored, "base.db", "--mark-compacted")
+    restore(run, restored, "base.db", "--keep-revisions", "--mark-compacted")
     compare("restored", restored.start())
     put(source, [b"long/%03d" % i + bytes(1000) for i in range(1000)])
     source.api.DeleteRange(api.DeleteRangeRequest(key=b"long/", range_end=b"long0"), timeout=60)
@@ -221,7 +221,7 @@ def permissions(run, check):
     check.equal("etcd keeps read and write apart", granted(source), [(b"", 0), (b"app0", 0), (b"app0", 1)])
     etcdctl(source, "snapshot", "save", "roles.db")
     restored = run.cluster(1, name="roles-restored")
-    restore(run, restored, "roles.db")
+    restore(run, restored, "roles.db", "--keep-revisions")
     check.equal("a restore combines them", granted(restored.start().members[0]), [(b"", 0), (b"app0", 2)])
 
 

@@ -183,7 +183,7 @@ def backup(run, check, target, ours):
     session = ours.client_id
     target.kill()
     again = Synod(run, "restored", target.address)
-    restore(run, again.cluster, "tree.db")
+    restore(run, again.cluster, "tree.db", "--keep-revisions")
     again.start()
     cluster.wait_until("the client returns, and begins anew", lambda: ours.client_id not in (None, session))
     same(check, "restored", dump(ours, "/top"), wanted)

@@ -126,8 +126,9 @@ class Deployment:
     def restore(self, backup: str) -> None:
         peers = ",".join(f"{member.name}={member.advertised}" for member in self.members)
         for member in self.members:
-            self.command("snapshot", "restore", backup, "--name", member.name, "--data-dir", member.data, "--initial-cluster", peers,
-                         "--initial-advertise-peer-urls", member.advertised, "--initial-cluster-token", self.cluster.token)
+            self.command("snapshot", "restore", backup, "--keep-revisions", "--name", member.name, "--data-dir", member.data,
+                         "--initial-cluster", peers, "--initial-advertise-peer-urls", member.advertised,
+                         "--initial-cluster-token", self.cluster.token)
 
     def applied(self) -> int:
         return max(self.call(member, "Status").raftAppliedIndex for member in self.members)

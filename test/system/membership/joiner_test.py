@@ -23,13 +23,13 @@ def restored_member(run, check, source):
     assert command(run, run.binary, "snapshot", "save", backup, "--endpoints", source.endpoint)[0] == 0
     made = run.cluster(name="restored")
     member = made.members[0]
-    done = command(run, run.binary, "snapshot", "restore", backup, "--data-dir", member.data, "--name", member.name,
+    done = command(run, run.binary, "snapshot", "restore", backup, "--keep-revisions", "--data-dir", member.data, "--name", member.name,
                    "--initial-cluster", ",".join(f"{one.name}={one.peer_url}" for one in made.members),
                    "--initial-advertise-peer-urls", member.peer_url, "--initial-cluster-token", made.token)
     assert done[0] == 0, done
     member.start()
     found = member.api.Range(api.RangeRequest(key=b"k", serializable=True), timeout=60, wait_for_ready=True)
-    check.equal("a restored member answers without a quorum",
+    check.equal("an exact copy answers without a quorum",
                 (found.count, member.api.Status(api.StatusRequest(), timeout=60).header.revision), (1, found.header.revision))
     member.stop()
 

@@ -30,6 +30,11 @@ FLOOR = 9  # the newest cluster version of the previous release
 AT_ONCE = 6  # fixtures; most of their time is spent waiting for elections
 
 
+def is_skipped_pzxid(got: Any, wanted: Any, path: str) -> bool:
+    """Up to 0.7, a restore skipped 2^44 zxids before it deleted the ephemeral nodes, and the fixtures have recorded that."""
+    return path.endswith("/data and stat/1/10") and isinstance(got, int) and wanted == got + 2**44 + 1
+
+
 def differences(got: Any, wanted: Any, path: str = "") -> Iterator[str]:
     if isinstance(got, dict) and isinstance(wanted, dict):
         for name in {**wanted, **got}:
@@ -37,7 +42,7 @@ def differences(got: Any, wanted: Any, path: str = "") -> Iterator[str]:
     elif isinstance(got, list) and isinstance(wanted, list) and len(got) == len(wanted):
         for index, pair in enumerate(zip(got, wanted)):
             yield from differences(*pair, f"{path}/{index}")
-    elif got != wanted:
+    elif got != wanted and not is_skipped_pzxid(got, wanted, path):
         yield f"{path}: got {got!r:.200}, wanted {wanted!r:.200}"
 
 

@@ -3,6 +3,7 @@
 #include "replica/loop/loop.h"
 #include "replica/membership/membership.h"
 #include "replica/proposals/queues.h"
+#include "replica/raise.h"
 #include "replica/reads/reads.h"
 #include "replica/recovery/state.h"
 #include "replica/support_probe.h"
@@ -213,7 +214,7 @@ static void an_unknown_member_is_not_removed_trusted_or_made_the_only_member(voi
     assert_false(peer_is_intact(r, 9));
     r->self = 9;
     r->config.alone = true;
-    replica_go_alone(r, request_of(&call));
+    replica_recover_alone(r, request_of(&call));
     assert_int_equal(call.refusal, REFUSAL_MEMBER_NOT_FOUND);
     cluster_free(c);
 }

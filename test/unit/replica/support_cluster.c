@@ -5,6 +5,7 @@
 #include "replica/support_cluster.h"
 
 #include "replica/proposals/proposals.h"
+#include "replica/raise.h"
 #include "replica/recovery/state.h"
 #include "sim/disk_file.h"
 #include "sim/internal.h"
@@ -638,7 +639,7 @@ void cluster_go_alone(struct cluster *c, uint32_t member)
     m->alone = true;
     cluster_restart(c, member);
     cluster_run(c, 5 * SECONDS);
-    replica_go_alone(m->replica, next_change(c));
+    replica_recover_alone(m->replica, next_change(c));
     cluster_run(c, SECONDS);
     m->alone = false;
     cluster_crash(c, member, false);

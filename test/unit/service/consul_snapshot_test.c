@@ -1,7 +1,8 @@
 /* The Consul service in snapshots and backups. */
+#include "machine/state.h"
 #include "service/support_consul.h"
 
-#define LEAP (UINT64_C(1) << 32)
+#define FLOOR (UINT64_C(1) << 42)
 
 /* Leaves rows of every type but tokens. */
 static void populate(void)
@@ -83,8 +84,11 @@ static void a_restored_backup_leaps_and_keeps_sessions(void **state)
     struct machine *copy = reload(true);
     assert_non_null(copy);
     assert_int_equal(machine_era(copy)->cluster_version, CONSUL_CLUSTER_VERSION);
+    assert_int_equal(consul_indexes(copy)->latest, LATEST);
+    copy->raised_to = FLOOR;
+    services[SERVICE_OF(COMMAND_CONSUL_KV)]->raised(copy);
     uint64_t bump = consul_indexes(copy)->latest;
-    assert_true(bump > LATEST + LEAP);
+    assert_true(bump > FLOOR);
     assert_int_equal(consul_prefix_index(copy, T("p/")), bump);
     assert_int_equal(consul_key_index(copy, T("p/gone")), bump);
     assert_int_equal(consul_service_index(copy, T("web")), bump);
@@ -115,7 +119,7 @@ static void the_index_never_falls_and_is_bounded(void **state)
     assert_int_equal(SUBMIT(RAISE_INDEX, .index = CONSUL_INDEX_MAX + 1), REFUSAL_CONSUL_INVALID);
     APPLY(RAISE_INDEX, .index = CONSUL_INDEX_MAX);
     struct machine *copy = reload(true);
-    assert_int_equal(consul_indexes(copy)->latest, LATEST + 1);
+    assert_int_equal(consul_indexes(copy)->latest, LATEST);
     machine_free(copy);
 }
 
