@@ -214,15 +214,9 @@ struct machine_loader *machine_load(struct machine *machine, uint16_t cluster_ve
 enum status machine_load_piece(struct machine_loader *loader, struct bytes piece) MUST_CHECK;
 enum status machine_load_end(struct machine_loader *loader) MUST_CHECK;
 /* Before the first piece: skips the store and all keyspaces but this one, which is a service's.
- * Once machine_load_needs_rows is false, the machine is good only for reading that keyspace, and as
- * the `other` of machine_overtake. */
+ * Once machine_load_needs_rows is false, the machine is good only for reading that keyspace. */
 void machine_load_only(struct machine_loader *loader, unsigned keyspace);
 bool machine_load_needs_rows(const struct machine_loader *loader);
-
-/* Prepares a backup of `machine`: once restored, its zxid and Consul index will exceed those of
- * `other`, even after that was restored so many more times. The machine must apply no more entries.
- */
-void machine_overtake(struct machine *machine, const struct machine *other, uint32_t restores);
 
 /* Saves what a backup contains besides etcd's data: the clock and the keyspaces of services. The
  * saver produces exactly `*ret_size` bytes. Returns NULL and 0 if the clock and those keyspaces are

@@ -69,8 +69,6 @@ struct service {
     /* A snapshot is loaded completely: rebuilds the cache. Returns INVALID if the keyspace has rows
      * that the service never writes. After a `backup`, clients may have seen a later state. */
     enum status (*loaded)(struct machine *machine, bool backup);
-    /* See machine_overtake. The service's counter must be in a row whose key has one byte. */
-    void (*overtake)(struct machine *machine, const struct machine *other, uint32_t restores);
     /* History may have been lost: raises the service's counters to machine_raised_to. */
     void (*raised)(struct machine *machine);
     /* A reconfiguration (COMMAND_ERA) was applied. */

@@ -113,17 +113,6 @@ struct machine_saver *machine_save(struct machine *machine)
     return saver_new(machine, RECORD_MACHINE, 0, &(uint64_t){0});
 }
 
-void machine_overtake(struct machine *machine, const struct machine *other, uint32_t restores)
-{
-    services_each (i) {
-        if (services[i]->overtake != NULL)
-            services[i]->overtake(machine, other, restores);
-    }
-    if (machine_needs_time(machine) && machine->era.cluster_version < CLOCK_CLUSTER_VERSION)
-        machine->era.cluster_version = CLOCK_CLUSTER_VERSION;
-    arena_reset(&machine->scratch);
-}
-
 struct machine_saver *machine_save_extras(struct machine *machine, uint64_t *ret_size)
 {
     *ret_size = 0;

@@ -1,15 +1,11 @@
-/* Looks at what happened after a replayed state: shard moves, and the growth of counters.
+/* Looks for shard moves after a replayed state.
  *
- * A cluster keeps the record of a move forever, and its counters never fall. So each history needs
- * only the beginning of its newest base, which has both, and a search for COMMIT or RECEIVE in
- * the entries after it. */
+ * A cluster keeps the record of a move forever. So each history needs only the beginning of its
+ * newest base, and a search for COMMIT or RECEIVE in the entries after it. */
 #include "archive/replay/walk.h"
 #include "machine/service.h"
 #include "service/shard/command.h"
 #include "world/real.h"
-
-/* For the writes that were not archived: almost 3 hours of 100,000 a second. */
-#define BUMP_MARGIN INT64_C(1000000000)
 
 /* The rows of all keyspaces are interleaved, and precede the store. */
 static bool load_rows(struct replay_source source, const struct archive_history *history,
@@ -178,31 +174,4 @@ bool archive_no_later_arrival(struct replay_source source, const struct replayed
     if (replayed->revision == 1 && !check_histories(&search, replayed) && !search.found)
         text_cut(source.error, 0);
     return !search.found;
-}
-
-/* --- Counters --------------------------------------------------------------------------------- */
-
-/* Clients may have seen the counters of any history. One without a readable base may have been
- * restored from any before it. */
-int64_t archive_overtake(struct replay_source source, const struct replayed *replayed)
-{
-    int64_t highest = replayed->revision;
-    uint32_t unknown = 0; /* histories after the current one */
-    for (uint32_t i = archive_histories_count(source.archive); i-- > 0;) {
-        const struct archive_history *history = archive_history(source.archive, i);
-        bool own = history->number == replayed->history;
-        struct replay replay = {0};
-        const struct archive_base *base;
-        bool loaded = load_newest_rows(source, history, own ? replayed->slot : 0, &replay, &base);
-        if (own)
-            machine_overtake(replayed->machine, replayed->machine, unknown);
-        if (loaded && replay.machine != NULL)
-            machine_overtake(replayed->machine, replay.machine, unknown);
-        else if (!own)
-            unknown++;
-        replay_end(&replay);
-        highest = history->end.revision > highest ? history->end.revision : highest;
-    }
-    text_cut(source.error, 0);
-    return highest - replayed->revision + BUMP_MARGIN;
 }

@@ -56,10 +56,6 @@ bool archive_no_later_move(struct replay_source source, const struct replayed *r
 /* Fails if the state is that of a target before its prefix arrived. If the later log is unreadable,
  * it looks only at the state. */
 bool archive_no_later_arrival(struct replay_source source, const struct replayed *replayed);
-/* Makes sure that a cluster which is restored from this state repeats no counter of any history.
- * It raises the machine's zxid and Consul index, and returns the revisions that the restore must
- * add. */
-int64_t archive_overtake(struct replay_source source, const struct replayed *replayed);
 
 /* --- verify.c --------------------------------------------------------------------------------- */
 

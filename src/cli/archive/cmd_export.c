@@ -158,27 +158,24 @@ static struct bytes cluster_directory(const struct options *options)
     return size == 0 ? bytes_text(".") : bytes_of(key, max_u64(size - 1, 1));
 }
 
-static void apply_command(char *into, size_t capacity, struct bytes directory, const char *path,
-                          int64_t bump)
+static void apply_command(char *into, size_t capacity, struct bytes directory, const char *path)
 {
     struct text apply = text_of(into, capacity);
     text_shell_word(&apply, "synod apply ", directory);
     text_shell_word(&apply, " --ssh --restore ", bytes_text(path));
-    text_print(&apply, " --bump-revision %" PRId64, bump);
 }
 
 static void print_result(const struct options *options, const struct replayed *replayed,
                          const struct export_access *access, struct slot_digests digests,
-                         uint64_t size, int64_t bump)
+                         uint64_t size)
 {
     const char *path = options->arguments[1];
     char line[4 * PATH_MAX + 128];
     struct text restore = text_of(line, sizeof line);
     text_shell_word(&restore, "synod snapshot restore ", bytes_text(path));
-    text_print(&restore, " --bump-revision %" PRId64 " --mark-compacted", bump);
     char apply_line[8 * PATH_MAX + 128];
     struct bytes directory = cluster_directory(options);
-    apply_command(apply_line, sizeof apply_line, directory, path, bump);
+    apply_command(apply_line, sizeof apply_line, directory, path);
     if (options_bool(options, "json")) {
         struct json json = json_begin();
         json_text(&json, "file", path);
@@ -190,7 +187,6 @@ static void print_result(const struct options *options, const struct replayed *r
         json_u64(&json, "time_ms", replayed->time_ms);
         json_u64(&json, "history_digest", digests.history);
         json_u64(&json, "state_digest", digests.state);
-        json_i64(&json, "bump_revision", bump);
         json_text(&json, "restore", line);
         json_text(&json, "apply", apply_line);
         export_access_json(access, &json);
@@ -207,7 +203,7 @@ static void print_result(const struct options *options, const struct replayed *r
     bool unknown = bytes_is(directory, "DIR");
     if (unknown)
         apply_command(apply_line, sizeof apply_line, bytes_text("."),
-                      realpath(path, absolute) != NULL ? absolute : path, bump);
+                      realpath(path, absolute) != NULL ? absolute : path);
     printf("To restore a cluster from synod init%s:\n%s\n",
            unknown ? ", run this in the directory that has its cluster.yaml.\nIf that is on "
                      "another machine, copy the file there first"
@@ -215,7 +211,7 @@ static void print_result(const struct options *options, const struct replayed *r
            apply_line);
     printf(
         "For another cluster, run this on each member, with its --data-dir, --name and --initial-* "
-        "flags.\nThis bump covers only the restores that the archive has seen:\n%s\n",
+        "flags:\n%s\n",
         line);
 }
 
@@ -237,11 +233,10 @@ static enum exit_code export_state(struct opened_archive *opened, const struct o
         text_add(&error, ", or add --force to export this state without all of those keys");
     if (force || (!early && archive_no_later_move(source, &replayed))) {
         struct slot_digests digests = replay_digests(replayed.machine);
-        int64_t bump = archive_overtake(source, &replayed);
         export_access_apply(&access, &replayed);
         code = write_file(replayed.machine, fd, options->arguments[1], &size);
         if (code == EXIT_CODE_OK)
-            print_result(options, &replayed, &access, digests, size, bump);
+            print_result(options, &replayed, &access, digests, size);
     } else {
         progress_clear();
         code = opened_archive_fail(opened, why);

@@ -1,7 +1,6 @@
 /* The Consul service as a row of the service table: its command types, costs and timers. */
 #include "service/consul/mutation.h"
 
-#define INDEX_BUMP (UINT64_C(1) << 32)
 #define SEMAPHORE_FLAGS UINT64_C(0xe0f69a2baa414de0) /* set by Consul's client library */
 #define RECORD_COST 512u /* for the fixed fields, and the rows that refer to a record */
 #define LINK_COST (KEYSPACE_ROW_OVERHEAD + 24u)
@@ -272,23 +271,6 @@ static void raised(struct machine *machine)
     mutation_end(&m);
 }
 
-/* A restore adds INDEX_BUMP, which is enough unless the other has had one more. */
-static void overtake(struct machine *machine, const struct machine *other, uint32_t restores)
-{
-    struct row_key key;
-    struct bytes row = {0};
-    (void)keyspace_get(consul_rows(other), key_begin(&key, ROW_INDEXES), &row);
-    struct reader indexes = reader_of(row);
-    uint64_t theirs = read_u64(&indexes);
-    uint64_t own = consul_indexes(machine)->latest;
-    uint64_t floor = min_u64(theirs + restores * INDEX_BUMP, CONSUL_INDEX_MAX);
-    if (theirs == 0 || (own != 0 && floor < own + INDEX_BUMP / 2))
-        return;
-    struct mutation m = mutation_begin(machine);
-    raise_index(&m, floor);
-    mutation_end(&m);
-}
-
 static uint64_t visits_under(struct machine *machine, enum row_type type, struct bytes prefix)
 {
     struct row_key key;
@@ -343,7 +325,6 @@ const struct service consul_service = {
     .keyspace_version = CONSUL_CLUSTER_VERSION,
     .cache_size = sizeof(struct consul_cache),
     .loaded = loaded,
-    .overtake = overtake,
     .raised = raised,
     .user_deleted = tokens_remove_user,
     .due = due,

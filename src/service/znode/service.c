@@ -223,20 +223,6 @@ static enum status loaded(struct machine *machine, bool backup)
     return STATUS_OK;
 }
 
-/* A restore adds ZXID_BUMP, which is enough unless the other has had one more. */
-static void overtake(struct machine *machine, const struct machine *other, uint32_t restores)
-{
-    struct edit e;
-    struct znode_key key;
-    struct reader row = znode_row(other, znode_key(&key, ZNODE_ROW_ZXID, BYTES_EMPTY));
-    uint64_t theirs = read_u64(&row);
-    uint64_t floor = theirs + restores * ZXID_BUMP;
-    if (theirs == 0 || (znode_zxid(machine) != 0 && floor < znode_zxid(machine) + ZXID_BUMP / 2))
-        return;
-    edit_begin(&e, machine, floor);
-    edit_end(&e);
-}
-
 static void reconfigured(struct machine *machine)
 {
     znode_configure(machine, false);
@@ -273,7 +259,6 @@ const struct service znode_service = {
     .confined = true,
     .cache_size = sizeof(struct znode_cache),
     .loaded = loaded,
-    .overtake = overtake,
     .reconfigured = reconfigured,
     .raised = raised,
     .due = due,

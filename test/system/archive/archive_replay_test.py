@@ -146,11 +146,9 @@ def check_states(run, archive, check, work, revision):
     current = run.arguments.current
     etcd = run.cluster(1, name="etcd", server=foreign.etcd() if current else ["etcd"])
     result = exported(archive, "--as-of=latest")
-    if not current:  # Debian's etcdctl cannot bump the revision
-        result["restore"] = result["restore"].partition(" --")[0]
     restore(run, etcd.members[0], foreign.etcdutl() if current else ["etcdctl"], result)
     check.equal("etcd restores the latest state", read_keys(etcd.start().members[0]),
-                (revision + current * result["bump_revision"], work.model["keys"]))
+                (revision, work.model["keys"]))
     etcd.stop()
 
 
@@ -162,7 +160,7 @@ def check_apply_command(run, archive, check, time):
     for directory, flags in (("DIR", []), ("'my home'", ["--key-file", "my home/secrets/archive.key"])):
         result = exported(archive, "--as-of", time, *flags)
         check.equal("the export prints the command that restores all hosts", result["apply"],
-                    f"synod apply {directory} --ssh --restore out.db --bump-revision {result['bump_revision']}")
+                    f"synod apply {directory} --ssh --restore out.db")
     said = backups.tool(run, run.binary, "archive", "export", archive.location, *archive.flags, "out.db", "--as-of", time, "--force")
     check("the advice has no placeholder", "DIR" not in said and "\nsynod apply . --ssh --restore /" in said, said)
     if os.geteuid() == 0:

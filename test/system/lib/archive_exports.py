@@ -47,7 +47,7 @@ def instant():
 
 
 def restore(run, member, tool, result):
-    """With the flags that the export has printed."""
+    """With the command that the export has printed."""
     backups.tool(run, *tool, *result["restore"].split()[1:], "--name", member.name, "--data-dir", member.data,
                  "--initial-cluster", f"{member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url)
 

@@ -258,7 +258,7 @@ static void two_histories_need_a_choice(void **state)
     puts_at(1011, 5);
     flush(1012);
     REFUSES("--slot 2", "choose a history with --history");
-    EXPORTS("--slot 2 --history 1", "--bump-revision 1000000005 --mark-compacted");
+    EXPORTS("--slot 2 --history 1", "synod snapshot restore ");
     EXPORTS("--as-of latest", "revision 7 (history 2");
     EXPORTS("--as-of latest --history 1", "revision 2 (history 1");
     REFUSES("--as-of latest --history 3", "no time is covered by history 3");
