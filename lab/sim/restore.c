@@ -8,6 +8,8 @@
 #include "sim/compressor.h"
 #include "sim/internal.h"
 
+#include <stdio.h>
+
 /* --- Backups ---------------------------------------------------------------------------------- */
 
 void sim_backup_save(struct sim_backup *backup, struct mem *mem, struct machine *machine)
@@ -136,13 +138,13 @@ void counters_observe(struct counters_oracle *o, struct sim_member *m)
     for (enum counter i = 0; i < COUNTERS; i++) {
         bool unused = i == COUNTER_ZXID && now[i] == 0; /* a client's first request uses it */
         if (o->lost[i] != 0 && now[i] <= o->lost[i] && !unused)
-            sim_violation(m->sim, "counters",
-                          "member %u serves the %s %" PRIu64 ", but clients have seen %" PRIu64,
-                          m->index + 1, names[i], now[i], o->lost[i]);
+            snprintf(o->violation, sizeof o->violation,
+                     "member %u serves the %s %" PRIu64 ", but clients have seen %" PRIu64,
+                     m->index + 1, names[i], now[i], o->lost[i]);
         o->seen[i] = max_u64(o->seen[i], now[i]);
     }
     if (o->lost[COUNTER_REVISION] != 0 &&
         (uint64_t)store_compacted(machine_store(machine)) <= o->lost[COUNTER_REVISION] + 1)
-        sim_violation(m->sim, "counters", "member %u would resume a watch of the lost history",
-                      m->index + 1);
+        snprintf(o->violation, sizeof o->violation,
+                 "member %u would resume a watch of the lost history", m->index + 1);
 }

@@ -1,4 +1,4 @@
-/* Restores of a backup, and the oracle "counters": no counter that clients compare repeats. */
+/* Restores of a backup, and the oracle that no counter that clients compare repeats. */
 #ifndef SYNOD_SIM_RESTORE_H
 #define SYNOD_SIM_RESTORE_H
 
@@ -32,11 +32,12 @@ enum counter {
 struct counters_oracle {
     uint64_t seen[COUNTERS]; /* the highest that any member could have served */
     uint64_t lost[COUNTERS]; /* `seen` at the last disaster */
+    char violation[128];     /* empty: none was found */
 };
 
 /* History is lost from now on, so members may serve only values above those seen so far. */
 void counters_on_disaster(struct counters_oracle *o);
-/* Checks what the member would serve now. A repeated value is a violation. */
+/* Checks what the member would serve now. A repeated value sets `violation`. */
 void counters_observe(struct counters_oracle *o, struct sim_member *m);
 
 #endif

@@ -24,6 +24,7 @@ static void run(uint64_t ms)
         for (uint32_t member = 0; member < MEMBERS; member++)
             counters_observe(&oracle, &sim->members[member]);
     }
+    assert_string_equal(oracle.violation, "");
     if (cluster_violation(c) != NULL)
         fail_msg("%s", cluster_violation(c));
 }
