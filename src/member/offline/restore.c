@@ -214,6 +214,8 @@ static uint64_t generation_of(const struct database *database, const struct data
         generation = hash_fold(generation, CLUSTER_VERSION_COMPRESSION);
     if (machine_awaits_raise(machine) || machine_needs_time(machine))
         generation = hash_fold(generation, CLUSTER_VERSION_RAISE + machine_awaits_raise(machine));
+    if (shard_move_at(machine, 0, &(struct shard){0})) /* they keep the endpoints of a move */
+        generation = hash_fold(generation, KEYSPACE_SHARD);
     if (change->root_hash != NULL) /* the comparison of states does not cover users */
         generation = hash_bytes(generation, bytes_text(change->root_hash));
     return generation | 1;

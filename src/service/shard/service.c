@@ -89,6 +89,7 @@ const struct service shard_service = {.types = types,
                                       .keyspace = KEYSPACE_SHARD,
                                       .keyspace_version = FENCE_CLUSTER_VERSION,
                                       .loaded = shard_records_loaded,
+                                      .raised = shard_forget_endpoints,
                                       .fence = shard_fence,
                                       .due = shard_thaw_due,
                                       .fire = shard_thaw_fire};

@@ -134,18 +134,19 @@ def test(run):
     o.init("prod")
     source = deploy(o, "prod")
 
-    def proxy(name):
-        return Proxy(run, variables(o.home / name / "root.env")["SYNOD_ENDPOINTS"].split(","), "--prefix", PREFIX.decode(),
+    o.init("orders", "--like", "prod", "m1=127.0.2.1", "m2=127.0.2.2", "m3=127.0.2.3")
+    deploy(o, "orders")
+    target = variables(o.home / "orders/root.env")["SYNOD_ENDPOINTS"]
+
+    def proxy():
+        return Proxy(run, variables(o.home / "prod/root.env")["SYNOD_ENDPOINTS"].split(","), "--prefix", PREFIX.decode(), "--to", target,
                      f"--cacert={prod}/secrets/client-ca.crt", f"--cert-file={prod}/m1/server.crt", f"--key-file={prod}/m1/server.key",
                      scheme="https").start()
-    app = Application(proxy("prod").endpoint, prod / "secrets")
+    app = Application(proxy().endpoint, prod / "secrets")
     app.works(check, "before the split")
     synod(o, "compact", str(app.written[-5]), login="prod/root.env")
 
-    o.init("orders", "--like", "prod", "m1=127.0.2.1", "m2=127.0.2.2", "m3=127.0.2.3")
-    deploy(o, "orders")
-    done = synod(o, "shard", "split", PREFIX.decode(), "--to", variables(o.home / "orders/root.env")["SYNOD_ENDPOINTS"],
-                 login="prod/root.env")
+    done = synod(o, "shard", "split", PREFIX.decode(), "--to", target, login="prod/root.env")
     cluster.say(done.stdout + done.stderr)
     app.works(check, "after the split")
     for name in "prod", "orders":
@@ -156,7 +157,7 @@ def test(run):
     for process in source:
         process.kill()
     app.works(check, "without the source")
-    synod(o, "put", "app/orders/quiet", "v", "--endpoints", proxy("orders").client_url, login="prod/app.env")
+    synod(o, "put", "app/orders/quiet", "v", "--endpoints", proxy().client_url, login="prod/app.env")
     cluster.wait_until("the quiet watch", lambda: app.unnamed() or any(key == PREFIX + b"quiet" for key, _ in app.seen))
 
     app.api.DeleteRange(api.DeleteRangeRequest(key=app.locked[app.holder]), timeout=60, metadata=app.log_in())

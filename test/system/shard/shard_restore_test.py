@@ -91,7 +91,7 @@ def drill(run, check):
     split(source, live)
     split(source, other, "other/")
     path = save(source, "source.db")
-    for command, flags in ("repair", []), ("split", []):
+    for command, flags in ("repair", []), ("split", ["--keep-revisions"]):
         copy = run.cluster(1, name=f"copy-{command}", plain=True)
         go_back(run, copy, path, *flags)
         copy.stop()
@@ -103,6 +103,24 @@ def drill(run, check):
         check.equal("the proxy follows without a restart", get(front.api, KEY), b"v")
         says(check, "and so does a command", synod(run, copy, "get", KEY.decode()), 0, "v")
         says(check, "the other move stays unconfirmed", synod(run, copy, "put", "other/k", "v"), 1, "synod shard repair")
+
+
+def recovery(run, check):
+    source, live = shards.start(run, 2, plain=True), shards.start(run, plain=True)
+    put(one(source), KEY)
+    split(source, live)
+    source.settle()
+    source.stop()
+    says(check, "recover names the command", shards.synod(run, "recover", source.members[0].data, "--force"), 0,
+         f"synod shard repair {NAME} --endpoints SOURCE --to {urls(live)}")
+    for member, flags in zip(list(source.members), ([], ["--force-new-cluster"])):
+        source.members[:] = [member]
+        member.start(*flags)
+        cluster.wait_until("the recovered member is healthy", member.healthy)
+        check_unconfirmed(run, check, f"a recovery with {flags}", source, live).stop()
+        says(check, "repair confirms", synod(run, source, "shard", "repair", NAME, "--to", urls(live)), 0, "now refers clients")
+        says(check, "a command follows", synod(run, source, "get", KEY.decode()), 0, "v")
+        member.stop()
 
 
 def forgotten(run, check):
@@ -163,7 +181,7 @@ def apply(run, check):
     sides = (source, 1, "two owners"), (target, 2, "no owner")
 
     def restores(site, file, *flags):
-        return site.apply("--ssh", "--restore", site.path(file), *flags)
+        return site.apply("--ssh", "--restore", site.path(file), "--timeout=20s", *flags)
 
     def save_both(file):
         for site, number, _ in sides:
@@ -192,7 +210,7 @@ def apply(run, check):
         says(check, "a later file is accepted", restores(site, "after.db", "--dry-run"), 0)
 
 
-PARTS = {part.__name__: part for part in (drill, forgotten, target_away, apply)}
+PARTS = {part.__name__: part for part in (drill, recovery, forgotten, target_away, apply)}
 
 if __name__ == "__main__":
     shards.main(PARTS, shards.parser(__doc__, PARTS).parse_args())
