@@ -101,7 +101,9 @@ static bool first_removable(const struct journal *journal, uint64_t slot, uint64
     /* One that was left early for a newer version stays as long as it would have been in use. A
      * small log thus keeps its start, and can replace a damaged snapshot. */
     const struct segment *active = journal_active(journal);
-    if (active == segment + 1 && active->version > segment->version && active->used < segment->size)
+    bool left_early = segment->version == SEGMENT_VERSION_PLAIN && active == segment + 1 &&
+                      active->version > segment->version;
+    if (left_early && active->used < segment->size)
         return false;
     uint64_t left = journal->stats.disk_bytes - segment->size;
     return segment->slot_max <= slot && segment->lsn_last < lsn_keep &&
