@@ -315,7 +315,7 @@ static void the_generation_of_a_restore_covers_the_hash_of_root(void **state)
     save_with_root(&file);
     assert_int_equal(database_open(buffer_bytes(&file), false, &error, &database), STATUS_OK);
     for (size_t i = 0; i < COUNT_OF(hashes); i++) {
-        const struct database_change change = {.root_hash = hashes[i]};
+        const struct database_change change = {.keep_revisions = true, .root_hash = hashes[i]};
         char directory[64];
         struct identity identity;
         struct restored restored;
