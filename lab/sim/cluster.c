@@ -357,7 +357,7 @@ static const char *const oracles[] = {
     "watch",     "job",      "held",       "again",  "order",      "once",         "moment",
     "holder",    "turn",     "leader",     "phase",  "tree",       "line",         "zxid",
     "event",     "session",  "divergence", "consul", "exclusion",  "blocking",     "owner",
-    "rejoin",    "archive",  NULL,
+    "rejoin",    "archive",  "rivals",     NULL,
 };
 
 const char *sim_oracle(size_t i)

@@ -193,6 +193,8 @@ void slow_apply_count_stall(struct sim_member *m);
 struct link {
     bool cut;                 /* messages are dropped silently */
     bool up;                  /* the sender has a connection */
+    bool foreign;             /* the last dial reached a member of another cluster, */
+    bool refused;             /* or one that does not know the sender */
     uint64_t incarnations[2]; /* of sender and receiver, when it was established */
     uint64_t clog_until;      /* messages are delayed until then */
     uint64_t arrival;         /* of the last in-order message */
@@ -332,6 +334,7 @@ struct sim {
     struct sim_member *running; /* whose product code is on the stack */
     bool over;
     bool judged;
+    bool superseded; /* an operator has restored or recovered the cluster */
     bool violated;
     bool panicked;
     struct sim_result *result;
@@ -386,6 +389,14 @@ void erased_begin(struct sim_member *m, member_set absent, bool seedless);
 void erased_on_boot(struct sim_member *m);
 /* Call after each event of a member: the oracle for erased members. */
 void erased_watch(struct sim_member *m);
+
+/* rivals.c */
+/* Whether a restore or a recovery has put the two into different clusters. */
+bool rivals_apart(const struct sim_member *a, const struct sim_member *b);
+/* Call after each event of a member: the oracle for false alarms. */
+void rivals_watch(struct sim_member *m);
+/* The oracle for two clusters. Call it once all machines have reached each other for some time. */
+void rivals_judge(struct sim *sim);
 
 /* sick.c */
 /* Makes a minority sick, once in a run. False if the run has no sickness, or no member to spare. */

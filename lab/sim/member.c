@@ -615,6 +615,7 @@ void member_settle(struct sim_member *m)
     crash_loop_watch(m);
     revert_watch(m);
     erased_watch(m);
+    rivals_watch(m);
     service_watch(m);
     if (m->state == MEMBER_STOPPING && m->stopped) {
         workload_member_down(m->sim->workload, m->index);

@@ -87,8 +87,9 @@ static bool know_each_other(const struct sim *sim, uint32_t from, uint32_t to)
 {
     const struct sim_member *a = &sim->members[from];
     const struct sim_member *b = &sim->members[to];
-    return !a->early && !b->early && (a->peers >> to & 1) != 0 && (b->peers >> from & 1) != 0 &&
-           addresses_listens(b, a->dials[to]) && addresses_listens(a, b->dials[from]);
+    return !a->early && !b->early && !rivals_apart(a, b) && (a->peers >> to & 1) != 0 &&
+           (b->peers >> from & 1) != 0 && addresses_listens(b, a->dials[to]) &&
+           addresses_listens(a, b->dials[from]);
 }
 
 static bool link_sound(const struct sim *sim, uint32_t from, uint32_t to)
@@ -111,6 +112,7 @@ static void link_refuse(struct sim *sim, uint32_t from, uint32_t to)
 {
     struct sim_member *m = &sim->members[from];
     struct sim_member *peer = &sim->members[to];
+    sim->links[from][to].refused = true;
     sim->running = m;
     m->world_events.on_unknown(m->world_events.owner, (uint16_t)(to + 1));
     member_settle(m);
@@ -139,12 +141,15 @@ void network_link_due(struct sim *sim, uint32_t from, uint32_t to)
                    !sim->links[to][from].cut;
     if (!reached || !know_each_other(sim, from, to)) {
         link_plan(sim, from, to, DIAL_NS / 2 + prng_below(prng_of(sim), 4 * DIAL_NS));
-        if (reached && !m->early && !peer->early && (m->peers >> to & 1) != 0 &&
+        link->foreign = reached && rivals_apart(m, peer);
+        link->refused = false;
+        if (reached && !m->early && !peer->early && !link->foreign && (m->peers >> to & 1) != 0 &&
             (peer->peers >> from & 1) == 0 && addresses_listens(peer, m->dials[to]))
             link_refuse(sim, from, to);
         return;
     }
     link->up = true;
+    link->foreign = link->refused = false;
     link->incarnations[0] = m->incarnation;
     link->incarnations[1] = peer->incarnation;
     link->arrival = link->busy_until = link->drained_ns = sim->now;
@@ -167,7 +172,7 @@ void network_member_up(struct sim *sim, uint32_t index)
         if (peer == index)
             continue;
         struct link *link = &sim->links[index][peer];
-        link->up = false;
+        link->up = link->foreign = link->refused = false;
         link->due = 0;
         link_plan(sim, index, peer, 1 + draw_exponential(prng_of(sim), sim->options.delay_ns));
     }
@@ -251,6 +256,8 @@ struct world_link network_link_state(struct sim *sim, uint32_t index, uint32_t p
     bool flows = receiving && in->clog_until <= sim->now && !stalled(&sim->options, sim->now);
     bool queued = out->busy_until > sim->now + sim->options.buffer_ns;
     return (struct world_link){.up = out->up,
+                               .foreign = out->foreign,
+                               .trouble = out->refused ? LINK_REJECTED : LINK_FINE,
                                .sending = out->up && queued,
                                .receiving = receiving,
                                .heard_ns = flows ? member_clock(&sim->members[index]) : 0,

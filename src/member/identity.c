@@ -418,11 +418,30 @@ bool identity_take_name(struct local_member *m)
                            &m->error) == STATUS_OK;
 }
 
+/* Flags that are invalid change nothing, as for any member that exists. */
+static bool follow_longer_list(struct local_member *m, bool *ret_changed)
+{
+    struct identity wanted;
+    char line[256];
+    struct text ignored = text_of(line, sizeof line);
+    read_wanted(m, false, &wanted, &ignored);
+    *ret_changed = wanted.members_count > 1;
+    if (!*ret_changed)
+        return true;
+    member_log(m, LOG_WARN,
+               "this member began as a cluster of one and has stored nothing, and "
+               "--initial-cluster now lists other members; restarting to form that cluster",
+               "");
+    return identity_retire(real_world_world(m->real), &m->error) == STATUS_OK;
+}
+
 bool identity_follow_flags(struct local_member *m, bool *ret_changed)
 {
     const struct member_bootstrap *bootstrap = &m->config.bootstrap;
     struct identity wanted;
     *ret_changed = false;
+    if (unused_confirm(m))
+        return follow_longer_list(m, ret_changed);
     if (m->fresh || !bootstrap->on_request || bootstrap->cluster == NULL ||
         !replica_is_blank(m->replica))
         return true;

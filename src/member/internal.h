@@ -79,6 +79,8 @@ struct local_member {
     member_set absent;
     const char *seeds[MEMBERS_MAX]; /* the first peer URL of each member in bootstrap.cluster */
     uint32_t seeds_count;
+    struct replica_observer observer; /* this and the next: unused.c */
+    bool log_is_unused;
     struct replica *replica;
     struct monitor *monitor;
     struct compactor compactor;
@@ -260,5 +262,12 @@ bool restore_in_place(const struct database *database, const struct database_cha
  * does nothing for a new member or for the only member of a cluster, and refuses a member that was
  * recovered before and has gained peers since. */
 bool recovery_force(const char *directory, bool *ret_done, struct text *error);
+
+/* --- unused.c --------------------------------------------------------------------------------- */
+
+/* For replica_open. NULL unless the member began alone, and its flags now list peers. */
+const struct replica_observer *unused_observer(struct local_member *m);
+/* After replica_open: is it such a member, and has it never stored anything? */
+bool unused_confirm(const struct local_member *m);
 
 #endif

@@ -291,6 +291,7 @@ static bool open_replica(struct local_member *m)
         .has_token = m->config.bootstrap.has_token,
         .peer_url = c->bootstrap.peer_urls.count > 0 ? c->bootstrap.peer_urls.of[0] : NULL,
         .snapshot_slots = c->snapshot_slots,
+        .observer = unused_observer(m),
         .owner = m,
         .on_fatal = on_fatal,
         .on_ready = on_ready,

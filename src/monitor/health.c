@@ -354,7 +354,10 @@ static bool say_without_cluster(struct observer *observer, struct cluster_health
                                 struct text *text)
 {
     const struct view *view = observer->view;
-    if (health_is_blind(view) && view->wait.state != REPLICA_REMOVED) {
+    if (view->self < observer->count && view->members[view->self].report.rival != RIVAL_NONE) {
+        health_find_rival(view, view->self, health);
+        text_add(text, "Not serving: this member knows of a rival cluster");
+    } else if (health_is_blind(view) && view->wait.state != REPLICA_REMOVED) {
         health_warn_set_aside(view, health);
         text_add(text,
                  "Not serving: this member's data was set aside, so it cannot judge the cluster");

@@ -183,5 +183,6 @@ bool health_is_blind(const struct view *view);
 /* For a cluster that does not serve: says how to recover from damaged/, if a member has files
  * there. */
 void health_warn_set_aside(const struct view *view, struct cluster_health *health);
+void health_find_rival(const struct view *view, uint32_t index, struct cluster_health *health);
 
 #endif

@@ -100,6 +100,7 @@ static void observe_replica(struct monitor *m)
     own->installing = status->installing;
     own->catching_up = status->catching_up;
     own->diverged = status->diverged;
+    own->rival = status->rival;
     own->starved = status->starved;
     own->abandoned = status->abandoned;
     own->rolled_back = status->rolled_back;
@@ -470,6 +471,7 @@ static uint64_t summary_hash(const struct monitor *m)
 {
     uint64_t sum = hash_fold(m->own.differing_peers, m->own.leader * 2 + m->own.votes);
     sum = hash_fold(sum, m->own.installing * 4 + m->own.catching_up * 2 + m->own.diverged);
+    sum = hash_fold(sum, m->own.rival);
     sum = hash_fold(sum, m->own.limits_digest * 4 + m->own.lost * 2 + m->own.bootstrapping);
     sum = hash_fold(sum, m->own.directory_lost);
     sum = hash_fold(hash_fold(sum, m->own.limits_hit), m->own.failed_trials);

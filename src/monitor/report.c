@@ -93,6 +93,7 @@ static const struct {
     {SHOWN(recent_writes)},
     {SHOWN(local_reads_percent)},
     {FIGURE(local_read_prefixes)},
+    {FIGURE(rival)},
 };
 
 static uint64_t figure_at(const struct report *report, size_t index)

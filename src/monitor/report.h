@@ -134,6 +134,7 @@ struct report {
     uint64_t recent_writes;
     uint64_t local_reads_percent; /* of those reads, the ones that a lease answered at once */
     uint64_t local_read_prefixes; /* their number. `read_mode` then applies to the other keys */
+    uint64_t rival;               /* enum rival */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

@@ -75,6 +75,8 @@ struct replica {
     uint64_t incarnation;          /* recovery/: no number is used twice */
     member_set withheld;           /* recovery/: peers that get no messages of the engine */
     uint64_t cluster_heard;        /* membership/: a cluster that an empty member has found, or 0 */
+    enum rival rival;              /* membership/: unless it is RIVAL_NONE, no client is served */
+    uint64_t rivals_wait_ns;       /* membership/: a voter starts its engine no earlier */
     bool store_work;               /* storage/: a compaction may have work */
     bool quorum_disks_full;        /* storage/: no quorum of peers has disk space */
     struct snapshot_info snapshot; /* catchup/, storage/ at boot: the newest published one */
@@ -122,6 +124,7 @@ struct replica {
     struct probes *probes;
     struct health *health;
     struct discovery *discovery;
+    struct rivals *rivals;
     struct peers *peers;
     struct removal *removal;
     struct handover *handover;

@@ -9,6 +9,7 @@
 #include "journal/journal.h"
 #include "machine/service.h"
 #include "quorum/quorum.h"
+#include "replica/rival.h"
 #include "world/world.h"
 
 struct replica;
@@ -16,8 +17,8 @@ struct request;
 
 /* With OK, a write's `result` is the outcome of applying it, which may be a refusal. The other
  * statuses are NO_LEADER, TIMEOUT (the outcome of a write is unknown), BUSY, STOPPED, NO_SPACE,
- * CORRUPT (this member's state has diverged), TOO_LARGE, STALE (see replica_read_recent),
- * INSTALLING and CATCHING_UP (see replica_readable). */
+ * CORRUPT (this member's state has diverged, or it has a rival), TOO_LARGE, STALE (see
+ * replica_read_recent), INSTALLING and CATCHING_UP (see replica_readable). */
 typedef void (*request_done_fn)(struct request *request, enum status status,
                                 const struct result *result);
 
@@ -281,6 +282,7 @@ struct replica_status {
     struct state_size vacated; /* while installing: of the state that was freed */
     bool catching_up;          /* see replica_readable */
     bool diverged;
+    enum rival rival;
     bool votes;          /* false while it is new, a learner, or recovering */
     bool lost;           /* it may have forgotten a promise, and waits to recover its vote */
     bool unknown_caller; /* it has a leader, and a member that it does not know keeps calling */

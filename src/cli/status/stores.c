@@ -109,7 +109,7 @@ void stores_report_foreign(struct survey *survey, const struct session *session)
 
 #define RECOVERED                                                                                  \
     "If `synod recover` has removed it, stop it and move its data directory aside, because such "  \
-    "members serve stale reads and can form a second cluster. "
+    "members serve stale reads unless they reach the new cluster. "
 #define OTHERWISE                                                                                  \
     "Otherwise keep its data, which may be the newest: check whether the members that serve were " \
     "started on old or empty data directories."

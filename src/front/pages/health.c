@@ -43,6 +43,14 @@ static const char *alarm_problem(struct http_pages *pages, struct bytes query)
     return NULL;
 }
 
+static const char *stop_problem(const struct replica_status *status, struct text *scratch)
+{
+    if (status->rival == RIVAL_NONE)
+        return status->diverged ? DIVERGED : NULL;
+    text_print(scratch, "this member %s; run `synod status`", rival_cause(status->rival));
+    return scratch->data;
+}
+
 /* Any other failure of the read is reported as a timeout. */
 static const char *read_problem(const struct http_pages *pages, enum status status)
 {
@@ -63,12 +71,13 @@ static const char *check_problem(struct http_pages *pages, const struct replica_
     case CHECK_DATA_CORRUPTION:
         if (alarm_problem(pages, bytes_text("exclude=NOSPACE")) != NULL)
             return "alarm activated: CORRUPT";
-        return status->diverged ? DIVERGED : NULL;
+        return stop_problem(status, scratch);
     case CHECK_SERIALIZABLE_READ:
         if (status->installing ||
             status->catching_up) /* a restart would only repeat the transfer */
             return readiness ? read_problem(pages, front_readable(pages->front)) : NULL;
-        if (status->diverged && !readiness) /* after a restart it could serve its wrong state */
+        /* After a restart it could serve its wrong state. */
+        if ((status->diverged || status->rival != RIVAL_NONE) && !readiness)
             return NULL;
         return status->serving ? NULL : pages->errors->of_refusal(REFUSAL_UNKNOWN_COMMAND).text;
     case CHECK_LINEARIZABLE_READ:
@@ -150,8 +159,10 @@ static unsigned write_health(struct http_pages *pages, struct bytes query, enum 
     struct replica_status status;
     replica_status(pages->front->replica, &status);
     const char *problem = alarm_problem(pages, query);
-    if (problem == NULL && status.diverged)
-        problem = DIVERGED;
+    char line[384];
+    struct text scratch = text_of(line, sizeof line);
+    if (problem == NULL)
+        problem = stop_problem(&status, &scratch);
     if (problem == NULL && status.leader == 0 && !http_query_has(query, "serializable", "true"))
         problem = "RAFT NO LEADER";
     if (status.installing || status.catching_up)

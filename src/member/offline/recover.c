@@ -11,6 +11,7 @@
 
 #include "compress/compress.h"
 #include "journal/journal.h"
+#include "member/offline/former_peers.h"
 #include "member/offline/salvage.h"
 #include "member/offline/staging.h"
 #include "replica/raise.h"
@@ -70,6 +71,11 @@ static void on_ready(void *owner);
 static bool uses_copy(const struct recovery *recovery)
 {
     return recovery->copy[0] != '\0';
+}
+
+static struct world *home_of(const struct recovery *recovery)
+{
+    return real_world_world(uses_copy(recovery) ? recovery->lock.real : recovery->offline.real);
 }
 
 static const struct configuration *members_of(const struct recovery *recovery)
@@ -297,7 +303,8 @@ void recovery_describe(struct recovery *recovery, struct recovery_report *ret_re
     *ret_report = (struct recovery_report){
         .cluster = recovery->identity.cluster,
         .self = {self->id, arena_copy(&recovery->arena, bytes_text(self->name)), BYTES_EMPTY},
-        .alone = members_of(recovery)->count <= 1 && !status.lost && !uses_copy(recovery),
+        .alone = members_of(recovery)->count <= 1 && !status.lost && !uses_copy(recovery) &&
+                 !former_peers_refused(home_of(recovery), &recovery->identity),
         .votes = status.votes,
         .slot_applied = status.slot_applied,
         .slot_proposed = max_u64(status.slot_proposed, status.slot_applied),
@@ -354,7 +361,8 @@ static void on_ready(void *owner)
 static bool go_alone(struct recovery *recovery)
 {
     struct world *world = real_world_world(recovery->offline.real);
-    if (identity_separate(world, mem_system(), &recovery->identity, recovery->error) != STATUS_OK)
+    if (!former_peers_give_up(home_of(recovery), world, recovery->offline.replica,
+                              &recovery->identity, recovery->error))
         return false;
     recovery->offline.events = replica_events(recovery->offline.replica);
     local_parts_open(recovery->offline.replica, &(struct local_config){0});

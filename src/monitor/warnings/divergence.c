@@ -150,6 +150,17 @@ void health_find_doubt(const struct view *view, uint32_t index, struct cluster_h
     }
 }
 
+void health_find_rival(const struct view *view, uint32_t index, struct cluster_health *health)
+{
+    const struct view_member *member = &view->members[index];
+    uint64_t rival = member->report.rival;
+    if (rival == RIVAL_NONE || rival >= RIVAL_KINDS)
+        return;
+    health_warn(health, "rival", MEMBER_BIT(index), "%s %s", member->name,
+                rival_cause((enum rival)rival));
+    health_advise(health, "%s", rival_remedy((enum rival)rival));
+}
+
 void health_find_caller(const struct view *view, uint32_t index, struct cluster_health *health)
 {
     const struct view_member *member = &view->members[index];

@@ -22,6 +22,7 @@ void health_find_warnings(const struct view *view, struct cluster_health *health
     health_find_absent(view, health);
     health_find_links(view, health);
     for_each_report(view, health, health_find_release);
+    for_each_report(view, health, health_find_rival);
     for_each_report(view, health, health_find_caller);
     for_each_report(view, health, health_find_disk);
     for_each_report(view, health, health_find_vote);

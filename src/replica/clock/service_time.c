@@ -67,6 +67,8 @@ static uint64_t last_served(struct replica *r, uint64_t now)
     if (!coordinates || t->slot != machine_slot(r->machine) || !writes_wait(r))
         t->progress_ns = now;
     t->slot = machine_slot(r->machine);
+    if (r->rival != RIVAL_NONE)
+        return 0;
     if (!coordinates)
         return replica_is_lessor(r) ? 0 : now;
     return min_u64(t->progress_ns, engine_quorum_heard(r->engine, now));

@@ -73,7 +73,7 @@ void histogram_add(struct histogram *histogram, uint64_t first, uint64_t value)
 
 enum status replica_serving(const struct replica *r)
 {
-    if (r->diverged)
+    if (r->diverged || r->rival != RIVAL_NONE)
         return STATUS_CORRUPT;
     if (r->failed || r->stopping)
         return STATUS_STOPPED;

@@ -43,6 +43,7 @@ struct discovery {
 void discovery_init(struct replica *r)
 {
     r->discovery = arena_zero(&r->parts, sizeof *r->discovery);
+    rivals_init(r);
 }
 
 static bool linked(const struct replica *r, uint16_t node)
@@ -225,7 +226,7 @@ static void on_cluster_found(struct replica *r, uint64_t cluster)
 void discovery_on_answer(void *owner, const char *url, uint16_t node, struct bytes answer)
 {
     struct replica *r = owner;
-    if (!r->started || r->failed)
+    if (!r->started || r->failed || rivals_on_answer(r, url, answer))
         return;
     if (answer.size > 1 && answer.data[0] == QUESTION_CLUSTER) {
         struct reader in = reader_of(bytes_from(answer, 1));
@@ -359,6 +360,7 @@ static void warn_if_isolated(struct replica *r, uint64_t now)
 void discovery_tick(struct replica *r, uint64_t now)
 {
     struct discovery *d = r->discovery;
+    rivals_tick(r, now);
     hints_expire(r, now);
     if (voter_is_waiting(r) && !r->config.on_request && r->era.configuration.count == 1 &&
         r->config.seeds_count <= 1 && metadata_is_durable(r))
@@ -386,5 +388,5 @@ uint64_t discovery_wake(const struct replica *r)
 {
     const struct discovery *d = r->discovery;
     bool active = d->stranded_ns != 0 || d->hints_count > 0 || discovery_called(r);
-    return active && !r->config.alone ? d->tick_ns : TIME_NEVER;
+    return min_u64(rivals_wake(r), active && !r->config.alone ? d->tick_ns : TIME_NEVER);
 }

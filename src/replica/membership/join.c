@@ -104,6 +104,8 @@ static bool answer_cluster(const struct replica *r, struct buffer *answer)
 bool join_on_question(void *owner, struct bytes url, struct buffer *answer)
 {
     struct replica *r = owner;
+    if (rivals_on_question(r, url, answer))
+        return true;
     if (url.size > 1 && url.data[0] == QUESTION_BY_NAME)
         return answer_url(r, bytes_from(url, 1), answer);
     if (url.size > 1 && url.data[0] == QUESTION_EXPECTED) {

@@ -38,6 +38,15 @@ bool discovery_keeps_calling(const struct replica *r);
 void discovery_tick(struct replica *r, uint64_t now);
 uint64_t discovery_wake(const struct replica *r);
 
+/* --- rivals/: other clusters that claim this one's place. discovery.c runs these -------------- */
+
+void rivals_init(struct replica *r);
+/* These two return false if the text is no profile. */
+bool rivals_on_question(struct replica *r, struct bytes question, struct buffer *answer);
+bool rivals_on_answer(struct replica *r, const char *url, struct bytes answer);
+void rivals_tick(struct replica *r, uint64_t now);
+uint64_t rivals_wake(const struct replica *r);
+
 /* --- join.c: describing the cluster to a joining member --------------------------------------- */
 
 /* This member's identity, with the current members and addresses. */

@@ -180,7 +180,8 @@ bool recovery_may_start_engine(const struct replica *r, uint64_t now)
     if (!voter_is_intact(r))
         return voter_is_lost(r);
     member_set ready = handshakes_ready(r->handshakes->of, r->era.configuration.count);
-    return now >= r->voter->quiet_ns && (ready == others(r) || now >= r->voter->patience_ns);
+    return now >= max_u64(r->voter->quiet_ns, r->rivals_wait_ns) &&
+           (ready == others(r) || now >= r->voter->patience_ns);
 }
 
 /* When the peers' log lengths are recorded next. Records that a handshake waits for go first. These
@@ -216,8 +217,9 @@ uint64_t recovery_wake(const struct replica *r)
     uint64_t wake = TIME_NEVER;
     if (handshake_missing(r) != 0 || !voter_is_intact(r))
         wake = r->handshakes->ask_ns;
+    uint64_t start_ns = max_u64(r->voter->quiet_ns, r->rivals_wait_ns);
     if (!r->engine_started && voter_is_intact(r))
-        wake = min_u64(wake, max_u64(r->voter->patience_ns, r->voter->quiet_ns));
+        wake = min_u64(wake, max_u64(r->voter->patience_ns, start_ns));
     return min_u64(wake, log_lengths_due(r));
 }
 

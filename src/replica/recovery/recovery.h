@@ -27,6 +27,11 @@ bool metadata_cluster_exists(const struct replica *r);
 /* Nothing may be proposed until the incarnation number is on disk. */
 bool metadata_incarnation_is_durable(const struct replica *r);
 
+/* --- lineage.c -------------------------------------------------------------------------------- */
+
+/* Equal on all members of a cluster, and on no others. 0: the initial disks are unknown. */
+uint64_t lineage_of_disks(const struct replica *r);
+
 /* --- origin.c: recognising a copy of the data directory --------------------------------------- */
 
 enum status origin_boot(struct replica *r, struct text *error) MUST_CHECK;

@@ -303,7 +303,7 @@ def founder_of_one(run, check):
     cluster.wait_until("it starts a second cluster while no peer calls", m1.healthy)
     for member in (m2, m3):
         member.send(signal.SIGCONT)
-    cluster.wait_until("its status reports the callers", lambda: "may serve a second cluster" in subprocess.run(
+    cluster.wait_until("its status reports the callers", lambda: "knows of a rival" in subprocess.run(
         [run.server[0], "status", "--endpoints", m1.endpoint], capture_output=True, text=True, check=False).stdout)
     join_anew(made, m1)
     check.equal("and comes back as it says", get(m1, b"k")[1], b"kept")

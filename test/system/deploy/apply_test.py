@@ -298,7 +298,9 @@ def disasters(check, site):
     site.kill(2, 6)
     times_out(check, "without a quorum it times out", site, [], "waiting for a quorum", "m6 does not answer", "recover")
     site.kill(1)
-    site.start(2, more={"ETCD_FORCE_NEW_CLUSTER": "true"})
+    elsewhere = f"https://{host(2)}:{site.run.take_ports(1)[0]}"  # out of the former members' reach
+    site.start(2, more={"ETCD_FORCE_NEW_CLUSTER": "true", "ETCD_LISTEN_PEER_URLS": elsewhere,
+                        "ETCD_INITIAL_ADVERTISE_PEER_URLS": elsewhere})
     site.wait_state(MEMBER, 2)
     site.describe([1], init=False)
     hook = ["--prune", "--timeout", "200ms", "--leaving"]

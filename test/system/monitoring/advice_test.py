@@ -75,22 +75,22 @@ def separate_stores(run, check):
     code, text = cluster.wait_until("a disk that is not slow", status_without_slow_disk, pause=0.3)
     check("two addresses of one member are one store", code == 0, text)
     for member in made.members:
+        put(member, names(b"kept"))
         member.stop()
         member.start()
-    made.wait_ready()
+    cluster.wait_until("the stores refuse clients", lambda: all("rival" in warnings(run, [each])[1] for each in made.members), pause=0.3)
     check("each member warns", all("--initial-cluster describes" in member.log_tail(1000) for member in made.members), one.log_tail(1000))
     code, found = warnings(run, made.members)
     text = found.get("separate stores", {}).get("text", "")
-    check("the status names the separate stores", code == 1 and all(member.endpoint in text for member in made.members), found)
+    check("the status names the separate stores", code != 0 and all(member.endpoint in text for member in made.members), found)
 
     other = run.cluster(size=1, name="other").start()
     code, found = warnings(run, [one, *other.members])
-    check("and an endpoint of another cluster", code == 1 and other.endpoints[0] in found.get("other cluster", {}).get("text", ""), found)
+    check("and an endpoint of another cluster", code != 0 and other.endpoints[0] in found.get("other cluster", {}).get("text", ""), found)
     other.stop()
 
-    put(two, names(b"kept"))
-    backup = os.path.join(made.folder, "backup.db")
-    check.equal("a store is saved", synod(run, [two], "snapshot", "save", backup)[0], 0)
+    backup = os.path.join(made.folder, "backup.db.unconfirmed")
+    check("a store is saved", backup in synod(run, [two], "snapshot", "save", backup.removesuffix(".unconfirmed"))[1])
     made.stop()
     for member in made.members:
         os.rename(member.data, member.data + ".aside")

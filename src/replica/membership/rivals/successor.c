@@ -1,0 +1,144 @@
+/* Decides whether a restored or recovered cluster may serve. It *begins* when it first does, and
+ * former members that come back later yield to it (former.c). A former cluster that has a leader at
+ * that time was never lost, so this one yields instead.
+ *
+ * A recovery records the former peers. The member asks them, and records a refusal. A backup need
+ * not name them, so a restored member learns of them only by their calls, and yields while these
+ * last. */
+#include "replica/membership/rivals/state.h"
+
+#include "replica/recovery/recovery.h"
+
+#define INQUIRY_NS (10 * SECOND) /* after a start, or a call from another cluster */
+
+static struct bytes advertised_url(const struct replica *r)
+{
+    return r->config.peer_url != NULL ? bytes_text(r->config.peer_url) : rivals_own_url(r);
+}
+
+static bool has_begun(const struct replica *r)
+{
+    return r->rivals->successor.record.began_ms != 0;
+}
+
+static void begin(struct replica *r, uint64_t wall_ms)
+{
+    struct saved_succession *saved = &r->rivals->successor;
+    if (!bytes_to_string(advertised_url(r), saved->record.address, sizeof saved->record.address))
+        saved->record.address[0] = '\0';
+    saved->record.began_ms = wall_ms;
+    saved->changed = true;
+}
+
+/* A copy that has served at another address, as in a drill, has replaced nothing so far. */
+void successor_start(struct replica *r, uint64_t now)
+{
+    struct rivals *v = r->rivals;
+    struct succession *record = &v->successor.record;
+    if (r->config.identity->generation == 0)
+        return;
+    if (!bytes_is(advertised_url(r), record->address))
+        record->began_ms = 0;
+    v->founds = voter_is_new(r) || r->era.configuration.count == 1;
+    v->begins_ns = now + RIVALS_WAIT_NS;
+    if (bytes_equal(advertised_url(r), rivals_own_url(r)))
+        v->inquire_ns = now + INQUIRY_NS;
+}
+
+/* A former member without a leader may be in an election. */
+static void await_election(struct replica *r, const struct profile *former)
+{
+    struct rivals *v = r->rivals;
+    if (former->has_data && !former->stopped && !has_begun(r))
+        v->begins_ns = v->started_ns + rivals_election_ns(r);
+}
+
+static bool was_never_lost(const struct replica *r, const struct profile *former)
+{
+    return former->led_ms != 0 && (has_begun(r) ? former->outlived : r->rivals->founds);
+}
+
+/* Once a former cluster has shown a leader, its elections and restarts change nothing. */
+void successor_on_call(struct replica *r, const struct profile *caller)
+{
+    struct rivals *v = r->rivals;
+    uint64_t now = replica_now(r);
+    if (r->config.identity->generation == 0 || !caller->dials || profile_is_own_cluster(r, caller))
+        return;
+    v->inquire_ns = now + INQUIRY_NS;
+    await_election(r, caller);
+    bool continues = now < v->former.until_ns && caller->link == v->former.link && !caller->stopped;
+    if (continues || was_never_lost(r, caller))
+        sighting_note(r, &v->former, caller);
+}
+
+/* Two survivors of one cluster were each recovered. Both reach the same result. */
+static bool is_earlier_recovery(const struct replica *r, const struct profile *other)
+{
+    const struct succession *own = &r->rivals->successor.record;
+    if (other->cluster != r->config.identity->cluster || !other->alone || other->stopped ||
+        other->began_ms == 0 || r->era.configuration.count > 1)
+        return false;
+    if (!has_begun(r))
+        return true;
+    return other->began_ms != own->began_ms ? other->began_ms < own->began_ms
+                                            : other->link < own->link;
+}
+
+/* A former address may belong to an unrelated cluster by now, which does not expect this member. */
+static void on_former_peer(struct replica *r, const struct profile *former)
+{
+    struct rivals *v = r->rivals;
+    if (former->expects)
+        await_election(r, former);
+    if ((former->expects && was_never_lost(r, former)) || is_earlier_recovery(r, former)) {
+        sighting_note(r, &v->former, former);
+        v->successor.changed |= !v->successor.record.refused;
+        v->successor.record.refused = true;
+    }
+}
+
+static void on_peer(struct replica *r, const struct profile *peer)
+{
+    struct rivals *v = r->rivals;
+    if (peer->began_ms != 0 && (!has_begun(r) || peer->began_ms < v->successor.record.began_ms)) {
+        begin(r, peer->began_ms);
+        v->former.until_ns = 0; /* those calls were judged by a later beginning */
+    }
+    if (peer->contested)
+        sighting_note(r, &v->former_told, peer);
+}
+
+void successor_on_answer(struct replica *r, int index, const char *url, const struct profile *peer)
+{
+    const struct succession *record = &r->rivals->successor.record;
+    if (r->config.identity->generation == 0)
+        return;
+    if (profile_is_own_cluster(r, peer)) {
+        if (index >= 0)
+            on_peer(r, peer);
+        return;
+    }
+    for (uint32_t i = 0; i < record->former_count; i++) {
+        if (strcmp(record->former[i], url) == 0)
+            on_former_peer(r, peer);
+    }
+}
+
+uint64_t successor_tick(struct replica *r, uint64_t now, bool asks)
+{
+    struct rivals *v = r->rivals;
+    const struct succession *record = &v->successor.record;
+    if (r->config.identity->generation == 0)
+        return 0;
+    struct profile own = profile_own(r);
+    bool inquires = now < v->inquire_ns && !record->refused && record->former_count > 0;
+    for (uint32_t i = 0; asks && inquires && i < record->former_count; i++)
+        profile_ask(r, bytes_text(record->former[i]), &own);
+    if (!has_begun(r) && now >= v->begins_ns && own.led_ms != 0 && !own.contested)
+        begin(r, rivals_wall_ms(r));
+    if (!has_begun(r) || own.contested) /* the peers know the beginning, or must stop too */
+        v->consult_ns = now + SECOND;
+    v->active |= inquires || !has_begun(r);
+    return v->founds && !has_begun(r) ? v->begins_ns : 0;
+}

@@ -1,0 +1,288 @@
+/* A cluster is restored or recovered, and its former members return in any order. The simulator's
+ * other oracles know only one history, so these runs use only the oracle `rivals`. */
+#include "replica/internal.h"
+#include "replica/succession.h"
+#include "replica/support_cluster.h"
+#include "sim/internal.h"
+#include "test.h"
+
+#define SEEDS 30
+#define GENERATION 0x5151
+
+static struct run {
+    struct cluster *c;
+    struct sim *sim;
+    struct prng prng;
+    uint64_t seed;
+    member_set successors;
+    member_set former;
+} run;
+
+#define check(condition)                                                                           \
+    do {                                                                                           \
+        if (!(condition))                                                                          \
+            fail_msg("seed %" PRIu64 ": %s", run.seed, #condition);                                \
+    } while (0)
+
+static uint64_t draw(uint64_t below)
+{
+    return prng_below(&run.prng, below);
+}
+
+/* The former members are a quorum without the others. */
+static void begin(uint64_t seed, bool restores)
+{
+    size_t engines = 0;
+    while (engines_all[engines] != NULL)
+        engines++;
+    run = (struct run){.seed = seed};
+    run.prng = prng_seed(seed);
+    uint32_t members = draw(2) == 0 ? 3 : 5;
+    run.successors = restores && members == 5 && draw(2) == 0 ? 3 : 1;
+    run.former = ((1U << members) - 1) & ~run.successors;
+    cluster_use_engine(engines_all[seed % engines]);
+    run.c = cluster_new(seed, members);
+    cluster_run(run.c, 2 * SECOND + draw(8 * SECOND));
+    run.sim = ((struct sim_member *)cluster_replica(run.c, 0)->config.owner)->sim;
+    run.sim->superseded = true;
+    run.sim->options.wall_error_ms = 50; /* otherwise a power cut resets the wall clock */
+    cluster_allow_fork(run.c);
+}
+
+static void end(void)
+{
+    rivals_judge(run.sim);
+    if (cluster_violation(run.c) != NULL)
+        fail_msg("seed %" PRIu64 ": %s", run.seed, cluster_violation(run.c));
+    cluster_free(run.c);
+}
+
+/* --- The operator ----------------------------------------------------------------------------- */
+
+static void recover(void)
+{
+    struct sim_member *m = &run.sim->members[0];
+    cluster_crash(run.c, 0, false);
+    m->identity.generation += GENERATION;
+    m->adopts = true;
+    struct succession record = {.link = identity_link(&m->identity)};
+    members_each (i, run.former)
+        succession_add_former(&record, bytes_text(run.sim->seeds[i]));
+    check(succession_write(&m->world, &run.sim->pool.mem, SUCCESSOR_FILE, &record) == STATUS_OK);
+    cluster_go_alone(run.c, 0);
+}
+
+/* The backup is empty. */
+static void restore(void)
+{
+    members_each (i, run.successors) {
+        struct sim_member *m = &run.sim->members[i];
+        cluster_crash(run.c, i, false);
+        member_wipe(m);
+        member_bootstrap_flags(m);
+        m->identity.generation = GENERATION;
+        m->identity.initial_members = m->identity.members_count = run.successors == 1 ? 1 : 2;
+    }
+    members_each (i, run.successors)
+        cluster_restart(run.c, i);
+}
+
+static void supersede(bool restores)
+{
+    if (restores)
+        restore();
+    else
+        recover();
+}
+
+static void separate(member_set one, member_set other, bool cut)
+{
+    members_each (i, one) {
+        members_each (k, other) {
+            cluster_cut(run.c, i, k, cut);
+            cluster_cut(run.c, k, i, cut);
+        }
+    }
+}
+
+static void crash(member_set members)
+{
+    members_each (i, members)
+        cluster_crash(run.c, i, draw(2) == 0);
+}
+
+static void return_in_any_order(member_set members)
+{
+    while (members != 0) {
+        uint32_t i = (uint32_t)draw(5);
+        if ((members >> i & 1) == 0)
+            continue;
+        members &= ~(1U << i);
+        cluster_restart(run.c, i);
+        cluster_run(run.c, draw(2) == 0 ? 0 : draw(3 * SECOND));
+    }
+}
+
+/* --- Clients ---------------------------------------------------------------------------------- */
+
+static enum status written;
+
+static void on_written(struct request *request, enum status status, const struct result *result)
+{
+    (void)request;
+    (void)result;
+    written = status;
+}
+
+static enum status write_at(uint32_t member)
+{
+    static struct request request;
+    struct command command = {COMMAND_PUT, .put = {.key = bytes_text("k")}};
+    written = STATUS_BUSY;
+    request_init(&request, on_written);
+    cluster_submit(run.c, member, &request, &command);
+    for (int i = 0; i < 200 && written == STATUS_BUSY; i++)
+        cluster_run(run.c, 100 * MILLISECOND);
+    return written;
+}
+
+static bool all_serve(member_set members)
+{
+    members_each (i, members) {
+        if (write_at(i) != STATUS_OK)
+            return false;
+    }
+    return true;
+}
+
+static bool all_refuse(member_set members)
+{
+    members_each (i, members) {
+        if (write_at(i) != STATUS_CORRUPT ||
+            replica_readable(cluster_replica(run.c, i)) != STATUS_CORRUPT)
+            return false;
+    }
+    return true;
+}
+
+/* --- Runs ------------------------------------------------------------------------------------- */
+
+static void lose_quorum_and_supersede(uint64_t seed, bool restores)
+{
+    begin(seed, restores);
+    crash(run.former);
+    supersede(restores);
+    cluster_run(run.c, 5 * SECOND);
+    check(all_serve(run.successors));
+}
+
+/* Some return behind a partition, and one may never reach the new cluster. */
+static void former_members_yield(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        lose_quorum_and_supersede(seed, seed % 2 == 0);
+        member_set distant = draw(2) == 0 ? 4 : 0;
+        separate(run.successors, draw(2) == 0 ? run.former : distant, true);
+        if (draw(2) == 0) {
+            crash(run.successors);
+            return_in_any_order(run.former | run.successors);
+        } else {
+            return_in_any_order(run.former);
+        }
+        cluster_run(run.c, draw(20 * SECOND));
+        separate(run.successors, run.former & ~distant, false);
+        cluster_run(run.c, 10 * SECOND);
+        rivals_judge(run.sim);
+        check(all_refuse(run.former) && all_serve(run.successors));
+        crash(run.former | run.successors);
+        return_in_any_order(run.former);
+        cluster_run(run.c, 10 * SECOND);
+        check(all_refuse(run.former));
+        end();
+    }
+}
+
+/* The healthy cluster's members restart one at a time, and then all at once. */
+static void a_mistake_stops_no_healthy_cluster(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        bool restores = seed % 2 == 0;
+        bool partitioned = draw(2) == 0;
+        begin(seed, restores);
+        separate(run.successors, run.former, partitioned);
+        cluster_run(run.c, partitioned ? 10 * SECOND : 0);
+        supersede(restores);
+        cluster_run(run.c, 10 * SECOND);
+        check(partitioned ? all_serve(run.successors) : all_refuse(run.successors));
+        members_each (i, draw(2) == 0 ? run.former : 0) {
+            cluster_crash(run.c, i, false);
+            cluster_restart(run.c, i);
+            cluster_run(run.c, 10 * SECOND);
+        }
+        separate(run.successors, run.former, false);
+        cluster_run(run.c, 10 * SECOND);
+        rivals_judge(run.sim);
+        check(all_serve(run.former) && all_refuse(run.successors));
+        if (!restores) {
+            crash(run.former | run.successors);
+            return_in_any_order(run.successors);
+            cluster_run(run.c, 10 * SECOND);
+            return_in_any_order(run.former);
+            cluster_run(run.c, 10 * SECOND);
+            check(all_serve(run.former) && all_refuse(run.successors));
+        }
+        end();
+    }
+}
+
+/* It is cut off from its peers, and meets the new cluster first. */
+static void a_former_member_withdraws_a_wrong_verdict(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        begin(seed, false);
+        member_set rest = run.former & ~2U;
+        if (rest != 4) {
+            separate(3, rest, true);
+            cluster_run(run.c, 10 * SECOND);
+            recover();
+            cluster_run(run.c, 15 * SECOND);
+            check(all_refuse(2) && all_serve(rest | 1));
+            separate(3, rest, false);
+            cluster_run(run.c, 10 * SECOND);
+            check(all_serve(run.former) && all_refuse(1));
+        }
+        end();
+    }
+}
+
+static void a_restore_serves_once_the_former_members_are_stopped(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS / 3; seed++) {
+        begin(seed, true);
+        restore();
+        cluster_run(run.c, 10 * SECOND);
+        check(all_refuse(run.successors));
+        crash(run.former);
+        cluster_run(run.c, 15 * SECOND);
+        check(all_serve(run.successors));
+        return_in_any_order(run.former);
+        cluster_run(run.c, 10 * SECOND);
+        check(all_refuse(run.former) && all_serve(run.successors));
+        end();
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(former_members_yield),
+        cmocka_unit_test(a_mistake_stops_no_healthy_cluster),
+        cmocka_unit_test(a_former_member_withdraws_a_wrong_verdict),
+        cmocka_unit_test(a_restore_serves_once_the_former_members_are_stopped),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
