@@ -154,6 +154,9 @@ def check_backup(d: Deployment, path: str, expected: dict[str, Any]) -> None:
     d.command("snapshot", "verify", path)
     d.restore(path)
     d.start()
+    if "shards" in d.features:  # a restored source names no target until the operator confirms it
+        for move in backup["answers"]["shards"]["records"]["moves"]:
+            move.pop("endpoints", None)
     compare(d, "after the restore", notes, [backup["answers"]])
     continue_work(d, notes)
     answers = write(d, notes, list(backup["answers"]))
