@@ -422,18 +422,6 @@ const struct command_member *machine_members(const struct machine *machine, uint
     return machine->cluster.members;
 }
 
-void machine_force_recovery(const struct machine *machine,
-                            void (*propose)(void *owner, const struct command *command),
-                            void *owner)
-{
-    services_each (number) {
-        const struct service *service = services[number];
-        struct command command;
-        if (service->recovery_command != NULL && service->recovery_command(machine, &command))
-            propose(owner, &command);
-    }
-}
-
 uint64_t machine_members_changes(const struct machine *machine)
 {
     return machine->members_changes;

@@ -184,11 +184,6 @@ void machine_enable_compression(struct machine *machine);
 /* Lets the store compress, with `fast` in the fast format, as far as the cluster version of the
  * applied log allows. */
 void machine_compress_values(struct machine *machine, bool fast);
-/* When a cluster is forced to go on without a quorum, acknowledged writes may be lost. This calls
- * `propose` with each command that a service needs to have applied in that case. */
-void machine_force_recovery(const struct machine *machine,
-                            void (*propose)(void *owner, const struct command *command),
-                            void *owner);
 /* Changes whenever a member joins, leaves or publishes its addresses. */
 uint64_t machine_members_changes(const struct machine *machine);
 /* The highest ballot round in the log, which clients see as the term. It never decreases, and

@@ -77,8 +77,6 @@ struct service {
     void (*user_deleted)(struct machine *machine, struct bytes name);
     /* The rules of fence.h, called only while the keyspace has rows. At most one service has it. */
     enum refusal (*fence)(const struct machine *machine, const struct touch *touch);
-    /* See machine_force_recovery. Returns false if no command is needed. */
-    bool (*recovery_command)(const struct machine *machine, struct command *ret_command);
 
     /* Timers, which the service keeps in its keyspace. `due` returns when the first expires on the
      * log clock, or CLOCK_NEVER. `fire` runs and removes that timer, and returns its share of

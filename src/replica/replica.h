@@ -51,7 +51,7 @@ struct replica_config {
     const struct engine_ops *engine; /* NULL: the one that the identity names */
     /* For the simulator: how long a member may take to apply the entry. NULL: it is estimated. */
     uint64_t (*apply_allowance)(struct world *world, struct bytes entry);
-    bool alone; /* disaster recovery: this member is a quorum by itself (replica_go_alone) */
+    bool alone; /* disaster recovery: this member is a quorum by itself (raise.h) */
     bool requires_authentication; /* see machine/auth/setup.h */
     bool moved;                   /* the operator declares a copied data directory current */
     bool rejoins;    /* after its removal, it waits to be added again, and then calls on_replaced */
@@ -131,8 +131,6 @@ struct world_events replica_events(struct replica *replica);
 void replica_start(struct replica *replica);
 /* Replaces config.quota_bytes. */
 void replica_set_quota(struct replica *replica, uint64_t bytes);
-/* Removes all other members. Requires config.alone, and on_ready. Completes like replica_change. */
-void replica_go_alone(struct replica *replica, struct request *request);
 /* Panics if the replica's state breaks an invariant. Call it between events. It changes nothing.
  * Only for the simulator and tests: some of the invariants assume that peers are correct. */
 void replica_check(const struct replica *replica);

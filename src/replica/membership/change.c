@@ -148,30 +148,6 @@ void replica_change_member(struct replica *r, struct request *request,
         submit(r, request, &next, adds ? &published : NULL);
 }
 
-static void propose_for_service(void *owner, const struct command *command)
-{
-    replica_propose(owner, command);
-}
-
-void replica_go_alone(struct replica *r, struct request *request)
-{
-    struct era next = *machine_era(r->machine);
-    struct configuration *configuration = &next.configuration;
-    int index = configuration_index(configuration, r->self);
-    ensure(r->config.alone);
-    if (index < 0) {
-        request_refuse(request, REFUSAL_MEMBER_NOT_FOUND);
-        return;
-    }
-    machine_force_recovery(r->machine, propose_for_service, r);
-    configuration->members[0] = configuration->members[index];
-    configuration->members[0].awaits = false;
-    configuration->count = 1;
-    configuration->quorums = quorum_majority(1);
-    next.cluster_version = r->config.cluster_version;
-    submit(r, request, &next, NULL);
-}
-
 /* --- Engine and quorums ---------------------------------------------------------------------- */
 
 /* A quorum expression numbers only the voters, but a configuration has learners between them. This
