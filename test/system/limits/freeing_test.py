@@ -136,7 +136,7 @@ class Trial:
             ("DELETE with ?cas", lambda: self.consul("DELETE", f"kv/2?cas={index}")),
             ("DELETE with ?recurse", lambda: self.consul("DELETE", "kv/tree?recurse")),
             ("?release", lambda: self.consul("PUT", f"kv/lock1?release={session}")),
-            ("?release with a value", lambda: self.consul("PUT", f"kv/lock2?release={session}", b"x"), QUOTA),
+            ("?release with a large value", lambda: self.consul("PUT", f"kv/lock2?release={session}", b"x" * 2000), QUOTA),
             ("a transaction that unlocks and deletes", lambda: self.consul("PUT", "txn", [
                 {"KV": {"Verb": "unlock", "Key": "lock3", "Session": session}}, {"KV": {"Verb": "delete", "Key": "3"}}])),
             ("a transaction that deletes and sets", lambda: self.consul("PUT", "txn", [
