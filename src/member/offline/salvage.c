@@ -192,11 +192,14 @@ static bool measure(const struct salvage *s, struct source *log, struct scan *re
 }
 
 /* Only for the report, because a stored value can resemble a record. */
-static void note_unused(struct salvage *s, const struct source *log, struct bytes image)
+static void note_unused(struct salvage *s, const struct source *log, const struct source *segment)
 {
     struct record_header header;
+    struct bytes image = segment->image;
+    /* Without a header, only the records of a segment with the first one's seed are found. */
+    uint32_t seed = segment->header.size != 0 ? segment->header.seed : log->header.seed;
     for (uint64_t at = SEGMENT_RECORDS_AT; at + RECORD_HEADER_SIZE <= image.size;) {
-        bool valid = record_header_decode(image.data + at, log->header.seed, &header);
+        bool valid = record_header_decode(image.data + at, seed, &header);
         if (valid && header.lsn > log->lsn_last && (header.flags & RECORD_LOCATED))
             s->slot_seen = max_u64(s->slot_seen, header.slot);
         at = valid ? record_end(&header, at) : at + RECORD_ALIGNMENT;
@@ -216,7 +219,7 @@ static void examine_log(struct salvage *s, struct source *log)
     s->slot_seen = max_u64(s->slot_seen, log->slot_last);
     for (uint32_t i = 0; i < s->count; i++) {
         if (belongs(&s->sources[i], log))
-            note_unused(s, log, s->sources[i].image);
+            note_unused(s, log, &s->sources[i]);
     }
 }
 

@@ -1,8 +1,9 @@
 /* Full disks. A member whose own disk is full refuses writes until there is space again, and tells
  * its peers. All members refuse writes when so many disks are full that no quorum can store them.
- * Also seals the log (journal_seal) when it has become idle. */
+ * Also seals the log (journal_seal) when it has become idle, and upgrades its format. */
 #include "replica/storage/storage.h"
 
+#define CLUSTER_VERSION_SEEDED_LOG 10
 #define FULL_NS (3 * SECOND) /* a member with a full disk reports it every second */
 #define SEAL_AFTER_NS SECOND /* without a new record */
 
@@ -80,6 +81,8 @@ static void seal_if_idle(struct replica *r, uint64_t now)
 void disks_tick(struct replica *r, uint64_t now)
 {
     struct disks *s = r->disks;
+    if (r->era.cluster_version >= CLUSTER_VERSION_SEEDED_LOG)
+        journal_upgrade(r->journal);
     seal_if_idle(r, now);
     bool full = journal_full(r->journal);
     if (full && time_for(&s->look_ns, now, SECOND)) {

@@ -129,8 +129,8 @@ def flipped_bit(run, check):
     for number in range(50):
         put(m1, b"k%d" % number, b"x" * 1000)
     m2.kill()
-    log = sorted(glob.glob(os.path.join(m2.data, "log", "*.log")))[0]
-    flip(log, 20000)
+    log = os.path.join(m2.data, "log", "0000000000000001.log")
+    flip(log, 4200)
     m2.start()
     made.wait_ready()
     check("it says which byte is damaged", says(m2, "log/0000000000000001.log, byte"), m2.log_tail())

@@ -50,7 +50,7 @@ def keys_of(member):
 
 
 def logged(member, key):
-    return key in files(member, "log/*.log")[0].read_bytes()
+    return any(key in path.read_bytes() for path in files(member, "log/*.log"))
 
 
 def flip(path, offset):
@@ -60,7 +60,7 @@ def flip(path, offset):
 
 
 def damage(member, key):
-    log = files(member, "log/*.log")[0]
+    log = next(path for path in files(member, "log/*.log") if key in path.read_bytes())
     flip(log, log.read_bytes().index(key))
 
 

@@ -126,14 +126,13 @@ def damaged_log(run, check):
 
 def zeroed_blocks(run, check):
     made, member = one_member(run, "zeroed", ["--snapshot-count", "10"])
-    log = os.path.join(member.data, "log", "0000000000000001.log")
 
     def journal(verb):
         return subprocess.run([run.binary, "journal", verb, member.data, "--json"], capture_output=True, text=True,
                               timeout=60, check=False)
 
-    def zero_block(offset):
-        with open(log, "r+b") as file:
+    def zero_block(segment, offset):
+        with open(os.path.join(member.data, "log", f"{segment:016x}.log"), "r+b") as file:
             file.seek(offset // 4096 * 4096)
             file.write(bytes(4096))
 
@@ -141,7 +140,7 @@ def zeroed_blocks(run, check):
     keys = put_many(member, 25)
     cluster.wait_until("a checkpoint", lambda: '"type":255' in journal("dump").stdout)
     member.stop()
-    zero_block(4096)
+    zero_block(1, 4096)
     done = journal("verify")
     check("verify only warns", done.returncode == 0 and "byte 4096" in json.loads(done.stdout)["warning"], done)
     made.start()
@@ -149,7 +148,7 @@ def zeroed_blocks(run, check):
     check("it has everything", keys_of(member) >= set(keys))
     member.stop()
     records = [json.loads(line) for line in journal("dump").stdout.splitlines()]
-    zero_block(max(record["offset"] for record in records if record["type"] != 255))
+    zero_block(*max((record["segment"], record["offset"]) for record in records if record["type"] != 255))
     check.equal("verify finds a zeroed last block", journal("verify").returncode, 1)
     must_refuse(check, member, "a zeroed last block", "needs a copy of its data directory from before")
 

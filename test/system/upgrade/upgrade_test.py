@@ -67,6 +67,7 @@ class Upgrade:
         cluster.wait_until(f"a new snapshot at {member.name}", lambda: fixture.newest_snapshot(member)[0] > slot)
         member.stop()
         found = fixture.formats(member)
+        found["log"] = found["log"][-1:]  # older segments stay until they are trimmed
         self.formats = self.formats or found
         if found != self.formats:
             raise cluster.Failure(f"the formats of {member.name} changed from {self.formats} to {found}")
@@ -144,6 +145,7 @@ class Upgrade:
         for _ in range(2):
             self.expect(0, f"Cluster version: {FLOOR + 1}", "upgrade", "finish")
         self.formats["cluster version"] = [FLOOR + 1]
+        self.formats["log"] = [2]
         if "upgrade finish" in self.attempt("status")[1]:
             raise cluster.Failure("the status still asks to finish the upgrade")
         self.stop(self.made.members[1])
