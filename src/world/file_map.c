@@ -1,6 +1,8 @@
 /* Maps whole files read-only, so that offline tools can parse them without copying. */
 #include "world/file_map.h"
 
+#include "world/disk/disk.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/mman.h>
@@ -30,4 +32,14 @@ void file_unmap(struct bytes bytes)
 {
     if (bytes.size > 0)
         munmap((void *)(uintptr_t)bytes.data, bytes.size);
+}
+
+struct file_origin file_origin_of(const char *path)
+{
+    int file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0)
+        return (struct file_origin){0};
+    struct file_origin origin = disk_origin(file);
+    close(file);
+    return origin;
 }

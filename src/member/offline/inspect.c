@@ -2,6 +2,7 @@
 #include "member/offline.h"
 
 #include "journal/files.h"
+#include "replica/high_water.h"
 #include "world/file_map.h"
 
 #include <stdlib.h>
@@ -108,9 +109,37 @@ static struct scan_skip find_skip(const struct inspection *failed)
     return search.scan.skip;
 }
 
+/* Empty if it cannot be read. */
+static struct bytes map_file(const struct inspection *inspection, const char *name)
+{
+    char path[2 * PATH_MAX];
+    struct bytes file;
+    snprintf(path, sizeof path, "%s/%s", inspection->directory, name);
+    return file_map(path, &file) ? file : BYTES_EMPTY;
+}
+
+static uint64_t read_high_water(const struct inspection *inspection)
+{
+    char path[2 * PATH_MAX];
+    struct identity identity;
+    snprintf(path, sizeof path, "%s/" ORIGIN_NAME, inspection->directory);
+    struct file_origin found = file_origin_of(path);
+    struct bytes origin = map_file(inspection, ORIGIN_NAME);
+    struct bytes owner = map_file(inspection, "identity");
+    struct bytes mark = map_file(inspection, HIGH_WATER_NAME);
+    uint64_t lsn = 0;
+    if (origin_matches(origin, found) && identity_decode(owner, &identity) == STATUS_OK)
+        lsn = high_water_decode(mark, &identity, found);
+    file_unmap(origin);
+    file_unmap(owner);
+    file_unmap(mark);
+    return lsn;
+}
+
 static void inspect_log(struct inspection *inspection, struct scan_skip skip)
 {
     struct text error = text_of(inspection->error, sizeof inspection->error);
+    uint64_t high_water = read_high_water(inspection); /* first, because a member may be running */
     scan_init(&inspection->scan, inspection->owner, inspection->on_record, &error);
     inspection->scan.any_identity = true;
     inspection->scan.skip = skip;
@@ -119,6 +148,10 @@ static void inspect_log(struct inspection *inspection, struct scan_skip skip)
     each_file(inspection, "log", ".log", inspect_segment);
     if (inspection->segments > 0 && !inspection->failed)
         inspection->failed = scan_finish(&inspection->scan) != STATUS_OK;
+    if (inspection->segments > 0 && !inspection->failed) {
+        inspection->failed = scan_check_length(&inspection->scan, high_water) != STATUS_OK;
+        inspection->scan.bad_segment = 0; /* no checkpoint makes that harmless */
+    }
     inspection->scan.error = NULL;
 }
 

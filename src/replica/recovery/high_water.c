@@ -11,7 +11,6 @@
 
 #include "replica/small_file.h"
 
-#define MARK_NAME "high-water"
 #define MARK_MAGIC UINT64_C(0x315748444f4e5953) /* "SYNODHW1" */
 #define MARK_LSN_AT 32
 #define MARK_CHECK_AT 40
@@ -46,18 +45,27 @@ static void encode(uint8_t *contents, uint64_t log, struct file_origin origin, u
     store_u32(contents + MARK_CHECK_AT, crc32c(0, bytes_of(contents, MARK_CHECK_AT)));
 }
 
+uint64_t high_water_decode(struct bytes contents, const struct identity *identity,
+                           struct file_origin origin)
+{
+    const uint8_t *at = contents.data;
+    if (contents.size != HIGH_WATER_SIZE || load_u64(at) != MARK_MAGIC ||
+        load_u32(at + MARK_CHECK_AT) != crc32c(0, bytes_of(at, MARK_CHECK_AT)))
+        return 0;
+    struct file_origin named = {load_u64(at + 16), load_u64(at + 24)};
+    if (load_u64(at + 8) != log_id(identity) || !origin_is_same(named, origin))
+        return 0;
+    return load_u64(at + MARK_LSN_AT);
+}
+
 uint64_t high_water_read(struct replica *r, struct file_origin origin)
 {
     uint8_t buffer[HIGH_WATER_SIZE];
     struct bytes contents;
-    if (small_file_read(r->world, MARK_NAME, buffer, sizeof buffer, &contents, NULL) != STATUS_OK ||
-        contents.size != HIGH_WATER_SIZE || load_u64(buffer) != MARK_MAGIC ||
-        load_u32(buffer + MARK_CHECK_AT) != crc32c(0, bytes_of(buffer, MARK_CHECK_AT)))
+    if (small_file_read(r->world, HIGH_WATER_NAME, buffer, sizeof buffer, &contents, NULL) !=
+        STATUS_OK)
         return 0;
-    struct file_origin named = {load_u64(buffer + 16), load_u64(buffer + 24)};
-    if (load_u64(buffer + 8) != log_id(r->config.identity) || !origin_is_same(named, origin))
-        return 0;
-    return load_u64(buffer + MARK_LSN_AT);
+    return high_water_decode(contents, r->config.identity, origin);
 }
 
 void high_water_start(struct replica *r)
@@ -86,7 +94,7 @@ static void submit(struct replica *r, enum step step, enum disk_op op)
 static void on_opened(struct replica *r, enum status status)
 {
     struct high_water *mark = &r->origin->mark;
-    struct small_file file = {MARK_NAME, .contents = mark->part};
+    struct small_file file = {HIGH_WATER_NAME, .contents = mark->part};
     if (status == STATUS_OK)
         submit(r, WRITE_MARK, DISK_WRITE);
     else
@@ -107,7 +115,7 @@ static void on_step(struct disk_job *job)
         submit(r, CLOSE_ORIGIN, DISK_CLOSE);
         break;
     case CLOSE_ORIGIN:
-        bytes_to_string(bytes_text(MARK_NAME), job->name, sizeof job->name);
+        bytes_to_string(bytes_text(HIGH_WATER_NAME), job->name, sizeof job->name);
         submit(r, OPEN_MARK, DISK_OPEN);
         break;
     case OPEN_MARK:

@@ -42,7 +42,7 @@ bool origin_is_same(struct file_origin a, struct file_origin b)
     return a.inode == b.inode;
 }
 
-static bool origin_matches(struct bytes contents, struct file_origin found)
+bool origin_matches(struct bytes contents, struct file_origin found)
 {
     if (contents.size != ORIGIN_SIZE || load_u64(contents.data) != ORIGIN_MAGIC ||
         load_u32(contents.data + ORIGIN_CHECKED_SIZE) !=

@@ -6,9 +6,9 @@
 #ifndef SYNOD_REPLICA_RECOVERY_ORIGIN_H
 #define SYNOD_REPLICA_RECOVERY_ORIGIN_H
 
+#include "replica/high_water.h"
 #include "replica/recovery/recovery.h"
 
-#define ORIGIN_NAME "origin"
 #define HIGH_WATER_SIZE 44
 
 struct high_water {

@@ -46,6 +46,8 @@ def sole_member(run, check):
     put(member, [b"dropped", b"dropped too"])
     member.stop()
     zero_from(member, b"dropped")
+    done = subprocess.run([run.binary, "journal", "verify", member.data], capture_output=True, text=True, check=False)
+    check("synod journal verify finds the loss", done.returncode == 1 and LOST_END in done.stderr, done.stderr)
     for attempt in "first", "second":
         member.start()
         cluster.wait_until("it ends or serves", lambda: not member.alive() or member.healthy())
