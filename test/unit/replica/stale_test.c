@@ -174,7 +174,9 @@ static struct world clock_world = {.ops = &clock_ops};
 static void a_slow_clock_makes_nothing_younger(void **state)
 {
     (void)state;
+    static const struct era era = {.number = 1, .cluster_version = 1};
     struct replica r = {.world = &clock_world,
+                        .machine = machine_new(mem_system(), &era),
                         .config.staleness_ns = 1000 * SEC,
                         .ready = true,
                         .reads.fresh_ns = 5 * SEC};
@@ -185,6 +187,7 @@ static void a_slow_clock_makes_nothing_younger(void **state)
     assert_false(replica_recent(&r));
     clock_ns -= SEC;
     assert_true(replica_recent(&r));
+    machine_free(r.machine);
 }
 
 static void a_round_that_the_end_of_an_era_overtook_says_nothing(void **state)
