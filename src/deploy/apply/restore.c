@@ -150,11 +150,8 @@ static bool check_unlisted(struct restore *r)
                              "the member %s (%s) is running, but %s does not list it.\nUpdate your "
                              "checkout, or stop that member yourself.",
                              member->label, member->peer_url, apply->description.path);
-        lines_add(
-            &apply->arena, &r->warnings,
-            arena_print(&apply->arena,
-                        "%s is not listed, and is left out. Never start it with its old data.",
-                        member->label));
+        lines_add(&apply->arena, &r->warnings,
+                  arena_print(&apply->arena, "%s is not listed, and is left out.", member->label));
     }
     return true;
 }
@@ -249,13 +246,10 @@ static void show_plan(const struct restore *r)
     if (r->users[0] != '\0')
         remote_say(apply, "%s", r->users);
     if (r->request->gone != 0)
-        remote_say(
-            apply,
-            "Left out as gone: %s. Such a host must never start with its old data. To add it "
-            "again,\n"
-            "empty its data directory, and run synod apply --ssh --prune. Otherwise delete it from "
-            "%s.",
-            names(r, r->request->gone, ", "), apply->description.path);
+        remote_say(apply,
+                   "Left out as gone: %s. To add such a host again, empty its data directory,\n"
+                   "and run synod apply --ssh --prune. Otherwise delete it from %s.",
+                   names(r, r->request->gone, ", "), apply->description.path);
     for (size_t i = 0; i < r->warnings.count; i++)
         remote_say(apply, "Warning: %s", r->warnings.of[i]);
     if (r->found.referrals[0] != '\0')
