@@ -3,6 +3,7 @@
 #include "replica/reads/reads.h"
 #include "replica/support_cluster.h"
 #include "test.h"
+#include "world/real.h"
 
 #define MS MILLISECOND
 #define SEC SECOND
