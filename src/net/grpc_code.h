@@ -43,8 +43,8 @@ const char *grpc_code_name(unsigned code);
     GRPC_PREFIX_MOVED_HEAD ": another cluster has these keys; see `synod shard list`"
 #define GRPC_PREFIX_UNCONFIRMED                                                                    \
     GRPC_PREFIX_MOVED_HEAD                                                                         \
-        ": this cluster was restored or recovered, and names no target; unless it is a test "      \
-        "copy, run `synod shard repair PREFIX --to TARGET` on it"
+    ": this cluster was restored or recovered, and names no target; unless it is a test "          \
+    "copy, run `synod shard repair PREFIX --to TARGET` on it"
 #define GRPC_PREFIX_MOVING                                                                         \
     GRPC_PREFIX_MOVING_HEAD ": nothing was changed; retry, or see `synod shard list`"
 
