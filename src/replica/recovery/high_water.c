@@ -80,7 +80,7 @@ static void finish(void *owner, enum status status)
     struct high_water *mark = &r->origin->mark;
     if (status == STATUS_OK)
         mark->lsn = load_u64(mark->contents + MARK_LSN_AT);
-    origin_on_marked(r);
+    mark->done(r);
 }
 
 static void submit(struct replica *r, enum step step, enum disk_op op)
@@ -132,9 +132,10 @@ static void on_step(struct disk_job *job)
     }
 }
 
-void high_water_write(struct replica *r)
+void high_water_write(struct replica *r, void (*done)(struct replica *r))
 {
     struct high_water *mark = &r->origin->mark;
+    mark->done = done;
     mark->due_ns = TIME_NEVER;
     mark->part = bytes_of(mark->contents, sizeof mark->contents);
     mark->job = (struct disk_job){.name = ORIGIN_NAME,

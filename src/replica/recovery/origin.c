@@ -33,15 +33,6 @@ static struct small_file origin_file(void)
     return (struct small_file){ORIGIN_NAME, bytes_of(blank, sizeof blank), origin_encode};
 }
 
-/* Birth times decide where both are known: file systems reuse inode numbers, and some renumber
- * their files at each mount. */
-bool origin_is_same(struct file_origin a, struct file_origin b)
-{
-    if (a.birth_ns != 0 && b.birth_ns != 0)
-        return a.birth_ns == b.birth_ns;
-    return a.inode == b.inode;
-}
-
 bool origin_matches(struct bytes contents, struct file_origin found)
 {
     if (contents.size != ORIGIN_SIZE || load_u64(contents.data) != ORIGIN_MAGIC ||
@@ -86,6 +77,13 @@ enum status origin_boot(struct replica *r, struct text *error)
     return STATUS_OK;
 }
 
+static void on_marked(struct replica *r)
+{
+    r->origin->writing = false;
+    if (r->origin->stop_due)
+        origin_stop(r);
+}
+
 static void on_written(void *owner, enum status status)
 {
     struct replica *r = owner;
@@ -96,7 +94,7 @@ static void on_written(void *owner, enum status status)
     }
     origin->write_ns = replica_now(r) + (status == STATUS_OK ? ORIGIN_RENEW_NS : ORIGIN_RETRY_NS);
     origin->mark.lsn = 0; /* it names the previous file */
-    high_water_write(r);
+    high_water_write(r, on_marked);
 }
 
 static bool may_renew(const struct replica *r)
@@ -125,7 +123,7 @@ void origin_tick(struct replica *r, uint64_t now)
         renew(r);
     } else if (high_water_is_due(r, now)) {
         r->origin->writing = true;
-        high_water_write(r);
+        high_water_write(r, on_marked);
     }
 }
 
@@ -139,11 +137,4 @@ void origin_stop(struct replica *r)
     r->origin->stop_due = r->origin->writing;
     if (!r->origin->writing && may_renew(r))
         renew(r);
-}
-
-void origin_on_marked(struct replica *r)
-{
-    r->origin->writing = false;
-    if (r->origin->stop_due)
-        origin_stop(r);
 }

@@ -19,6 +19,7 @@ struct high_water {
 
     /* The write in progress. */
     struct disk_job job;
+    void (*done)(struct replica *r);
     unsigned step;
     enum status status;
     struct bytes part;
@@ -45,13 +46,19 @@ void origin_stop(struct replica *r);
 
 /* --- Between the two files ------------------------------------------------------------------- */
 
-bool origin_is_same(struct file_origin a, struct file_origin b);
-void origin_on_marked(struct replica *r);
+/* Birth times decide where both are known: file systems reuse inode numbers, and some renumber
+ * their files at each mount. */
+static inline bool origin_is_same(struct file_origin a, struct file_origin b)
+{
+    if (a.birth_ns != 0 && b.birth_ns != 0)
+        return a.birth_ns == b.birth_ns;
+    return a.inode == b.inode;
+}
 
 /* The record that the log must reach, given the file "origin" that was found; 0: unknown. */
 uint64_t high_water_read(struct replica *r, struct file_origin origin);
 bool high_water_is_due(struct replica *r, uint64_t now);
-/* In the background. Ends with origin_on_marked, also after a failure. */
-void high_water_write(struct replica *r);
+/* In the background. Ends with a call of `done`, also after a failure. */
+void high_water_write(struct replica *r, void (*done)(struct replica *r));
 
 #endif

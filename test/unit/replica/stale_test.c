@@ -3,7 +3,6 @@
 #include "replica/reads/reads.h"
 #include "replica/support_cluster.h"
 #include "test.h"
-#include "world/real.h"
 
 #define MS MILLISECOND
 #define SEC SECOND
@@ -176,8 +175,9 @@ static void a_slow_clock_makes_nothing_younger(void **state)
 {
     (void)state;
     static const struct era era = {.number = 1, .cluster_version = 1};
+    struct cluster *lender = cluster_new(1, 1); /* of an allocator */
     struct replica r = {.world = &clock_world,
-                        .machine = machine_new(mem_system(), &era),
+                        .machine = machine_new(replica_mem(cluster_replica(lender, 0)), &era),
                         .config.staleness_ns = 1000 * SEC,
                         .ready = true,
                         .reads.fresh_ns = 5 * SEC};
@@ -189,6 +189,7 @@ static void a_slow_clock_makes_nothing_younger(void **state)
     clock_ns -= SEC;
     assert_true(replica_recent(&r));
     machine_free(r.machine);
+    cluster_free(lender);
 }
 
 static void a_round_that_the_end_of_an_era_overtook_says_nothing(void **state)
