@@ -6,7 +6,7 @@
 #define EPOCH_MS UINT64_C(1767225600000)    /* 2026-01-01 */
 #define EARLIEST_MS UINT64_C(1798761600000) /* 2027-01-01, before the first release that raises */
 #define LATEST_MS UINT64_C(4102444800000)   /* 2100-01-01 */
-#define PER_MS 100u
+#define PER_MS (RAISE_PER_SECOND / 1000)
 #define FLOOR_MAX ((LATEST_MS - EPOCH_MS) * PER_MS)
 #define STEP UINT64_C(1000000000)
 #define COUNTER_MAX (UINT64_C(1) << 62) /* so that no raise overflows 63 bits */
@@ -56,6 +56,15 @@ void code_raise(struct codec *c, struct command *command)
     code_check(c, RAISE_FLOOR(command) <= FLOOR_MAX);
 }
 
+void machine_raise_revision(struct machine *machine)
+{
+    int64_t revision =
+        (int64_t)raise_counter((uint64_t)store_revision(machine->store), machine->raised_to);
+    store_bump(machine->store, revision);
+    (void)store_compact(machine->store, revision);
+    timestamps_forget(machine);
+}
+
 /* Several members may propose a raise. It counts once, because only one of their reconfigurations
  * wins, and a reconfiguration leaves its round above the term. */
 enum refusal apply_raise(struct machine *machine, const struct command *command)
@@ -64,14 +73,13 @@ enum refusal apply_raise(struct machine *machine, const struct command *command)
     uint64_t floor = RAISE_FLOOR(command);
     if (era->slot != machine->slot + 1 || machine->cluster.term >= era->round)
         return REFUSAL_ERA_OVER;
-    uint64_t revision = raise_counter((uint64_t)store_revision(machine->store), floor);
-    store_bump(machine->store, (int64_t)revision);
-    (void)store_compact(machine->store, (int64_t)revision);
-    timestamps_forget(machine);
-    /* Release 0.7 added --bump-revision to the term too, so it follows the revision. */
-    era->round = machine->cluster.term = raise_counter(era->round, revision);
-    machine->clock.tokens = raise_counter(machine->clock.tokens, floor);
     machine->raised_to = max_u64(machine->raised_to, floor);
+    if (!fence_receiving(machine))
+        machine_raise_revision(machine);
+    /* Release 0.7 added --bump-revision to the term too, so it follows the revision. */
+    era->round = machine->cluster.term =
+        raise_counter(era->round, max_u64((uint64_t)store_revision(machine->store), floor));
+    machine->clock.tokens = raise_counter(machine->clock.tokens, floor);
     machine->awaits_raise = false;
     services_each (i) {
         if (services[i]->raised != NULL)

@@ -16,6 +16,8 @@
 #define COMMAND_RAISE COMMAND_KIND(SERVICE_OF(COMMAND_ERA), 8)
 #define RAISE_FLOOR(command) (*PAYLOAD_AS(uint64_t, command))
 
+#define RAISE_PER_SECOND 100000u
+
 /* The floor for a raise at this time; 0: the clock is wrong. */
 uint64_t raise_floor_at(uint64_t wall_ms);
 #define RAISE_CLOCK_WRONG                                                                          \
@@ -30,5 +32,8 @@ void machine_await_raise(struct machine *machine);
 bool machine_awaits_raise(const struct machine *machine);
 /* The floor of the last raise; 0: there was none. A service that was unused then starts from it. */
 uint64_t machine_raised_to(const struct machine *machine);
+/* The store's part of a raise. A shard's target postpones it until its activation, because its
+ * revision shows how much it has received. */
+void machine_raise_revision(struct machine *machine);
 
 #endif

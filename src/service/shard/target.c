@@ -98,6 +98,8 @@ enum refusal shard_apply_activate(struct machine *machine, const struct command 
     shard_store(machine, &own);
     store_bump(machine->store, asked->revision);
     hide_first_revision(machine->store);
+    if (machine_raised_to(machine) != 0)
+        machine_raise_revision(machine);
     if (asked->has_compaction_key)
         create_compaction_key(machine->store);
     return REFUSAL_NONE;

@@ -1,4 +1,5 @@
 /* The shard service in one machine: the fence, and each step of a move. */
+#include "machine/state.h"
 #include "service/shard/command.h"
 #include "service/support_machine.h"
 
@@ -302,6 +303,26 @@ static void only_an_unused_cluster_can_receive(void **state)
                      MOVING);
 }
 
+static void a_raise_does_not_make_a_target_look_complete(void **state)
+{
+    struct feed *feed = *state;
+    struct machine *machine = feed->machine;
+    struct kv kv = {bytes_text("b/1"), bytes_text("v"), 5, 9, 3, .lease = 0};
+    struct shard activation = {.ticket = TICKET, .revision = 30, .last_revision = 21};
+    struct command raise = {.kind = COMMAND_RAISE};
+    assert_int_equal(step(feed, COMMAND_SHARD_RECEIVE, move_of("b/")), NONE);
+    assert_int_equal(
+        copy(feed, (struct command_copy){1, 20, true, .changes = &kv, .changes_count = 1}), NONE);
+    RAISE_FLOOR(&raise) = 1000000;
+    machine->era.slot = machine->slot + 1; /* as after the reconfiguration in the same entry */
+    machine->era.round = machine->cluster.term + 1;
+    assert_int_equal(apply_raise(machine, &raise), NONE);
+    assert_int_equal(step(feed, COMMAND_SHARD_ACTIVATE, activation), REFUSAL_SHARD_INCOMPLETE);
+    activation.last_revision = 20;
+    assert_int_equal(step(feed, COMMAND_SHARD_ACTIVATE, activation), NONE);
+    assert_int_equal(store_compacted(machine_store(machine)), 1000000);
+}
+
 static void a_target_continues_from_the_commit_and_serves_only_its_keys(void **state)
 {
     struct feed *feed = *state;
@@ -390,6 +411,7 @@ int main(void)
         TEST(moves_do_not_overlap_and_are_bounded),
         TEST(drop_deletes_in_slices_and_each_lease_with_its_last_key),
         TEST(only_an_unused_cluster_can_receive),
+        TEST(a_raise_does_not_make_a_target_look_complete),
         TEST(a_target_continues_from_the_commit_and_serves_only_its_keys),
         TEST(a_new_attempt_voids_the_previous_one),
         TEST(a_copy_can_skip_history),
