@@ -162,7 +162,9 @@ static void heed_target(struct route *route)
     target_maintain(target);
     if (target->answer != TARGET_HAS_PREFIX)
         return;
-    if (route->cluster->named && target_is_cluster(target, route->cluster->cluster)) {
+    /* After two changes, the prefix has moved on from that cluster. */
+    if (route->changes > 1 ||
+        (route->cluster->named && target_is_cluster(target, route->cluster->cluster))) {
         target_close(target);
         return;
     }
