@@ -134,8 +134,11 @@ static bool recover(struct recovery *recovery, bool force)
     char name[IDENTITY_NAME_MAX];
     recovery_describe(recovery, &report);
     (void)bytes_to_string(report.self.name, name, sizeof name);
-    if (report.alone) {
-        print_safely(stdout, "%s is already the only member of its cluster: start it\n", name);
+    if (report.alone && !force) {
+        print_safely(stdout,
+                     "%s is already the only member of its cluster: start it. If its directory is "
+                     "an older copy, add --force first, so that no revision repeats\n",
+                     name);
         return true;
     }
     describe(&report);

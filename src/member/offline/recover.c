@@ -14,8 +14,10 @@
 #include "member/offline/former_peers.h"
 #include "member/offline/salvage.h"
 #include "member/offline/staging.h"
+#include "replica/high_water.h"
 #include "replica/raise.h"
 #include "service/local/part.h"
+#include "world/file_map.h"
 
 #define HEARTBEAT_NS UINT64_C(10000000) /* there are no peers to wait for */
 #define ELECTION_NS UINT64_C(100000000)
@@ -413,21 +415,34 @@ static bool was_recovered(const struct recovery *recovery)
     return identity->generation != 0;
 }
 
+static bool is_file_copy(const char *directory)
+{
+    char path[2 * PATH_MAX];
+    struct bytes origin;
+    snprintf(path, sizeof path, "%s/" ORIGIN_NAME, directory);
+    if (!file_map(path, &origin))
+        return false;
+    bool copy = !origin_matches(origin, file_origin_of(path));
+    file_unmap(origin);
+    return copy;
+}
+
 bool recovery_force(const char *directory, bool *ret_done, struct text *error)
 {
     struct stat found;
     *ret_done = false;
     if (!stat_identity(directory, &found))
         return true;
+    bool copy = is_file_copy(directory); /* even a sole member's copy can lack later writes */
     /* A flag that was left in place must not give up damaged entries without asking. */
     struct recovery *recovery = recovery_new(directory, false, error);
     bool good = recovery != NULL;
-    bool needed = good && members_of(recovery)->count > 1;
-    if (needed && was_recovered(recovery))
+    bool has_peers = good && members_of(recovery)->count > 1;
+    if (has_peers && was_recovered(recovery))
         good = text_fail(error,
                          "--force-new-cluster: this member was recovered before and has new peers: "
                          "remove the flag, or run synod recover to remove those peers too");
-    else if (needed)
+    else if (has_peers || (good && copy))
         good = *ret_done = recovery_run(recovery);
     recovery_close(recovery);
     return good;

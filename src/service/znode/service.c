@@ -102,12 +102,15 @@ static void bump(struct machine *machine)
 }
 
 /* Curator's cache lists a node's children again only if its cversion has changed, so it would never
- * see a child that is back. The counter has only 31 bits, too few to follow the clock. A skip that
- * varies with the time still makes the restores of one backup differ. */
+ * see a child that is back. The counter has only 31 bits, so it follows the clock at one a second.
+ * A counter that is ahead of that gets a skip that varies with the time, so that the restores of
+ * one backup still differ. */
 static void skip_sequence_numbers(struct edit *e)
 {
     struct keyspace *rows = e->machine->keyspaces[KEYSPACE_ZNODES];
     uint32_t skip = SEQUENCE_SKIP + (uint32_t)(machine_raised_to(e->machine) % SEQUENCE_SKIP);
+    uint32_t floor =
+        (uint32_t)min_u64(machine_raised_to(e->machine) / RAISE_PER_SECOND, INT32_MAX / 2);
     struct znode_key key;
     struct bytes next = znode_key(&key, ZNODE_ROW_FAMILY, BYTES_EMPTY);
     for (struct row row; keyspace_seek(rows, next, &row) && row.key.data[0] == ZNODE_ROW_FAMILY;) {
@@ -117,7 +120,7 @@ static void skip_sequence_numbers(struct edit *e)
             bytes_from(znode_key(&key, ZNODE_ROW_FAMILY, bytes_from(row.key, 1)), 1);
         node.stat.children = read_u32(&family);
         if (node.creates > 0 && node.creates < INT32_MAX / 2) {
-            node.creates += skip;
+            node.creates = (uint32_t)max_u64(node.creates + skip, floor);
             edit_store_family(e, path, &node);
         }
         next = znode_key_add(&key, bytes_of("", 1));

@@ -90,7 +90,7 @@ def restores(run):
                                 ("a backup from before any use", unused, [])):
         disasters.restore(site.made.members, backup, *flags)
         site.start().check_raised(when)
-    check("sequential znodes skip the lost names", len(set(site.names[:-1])) == len(site.names) - 1, site.names)
+    check("sequential znodes skip the lost names", sorted(set(site.names[:-1])) == site.names[:-1], site.names)
     revision = site.seen["revision"]
     site.made.stop()
     check.equal("a restart raises nothing", site.start().use(one)["revision"], revision + 1)
@@ -110,6 +110,26 @@ def recoveries(run):
         (disasters.lose_all_but if flags else disasters.recover)(last)
         site.start(*flags).check_raised(name)
         site.made.stop()
+
+
+def sole_member(run):
+    site = Site(run, "sole", 1).start()
+    one, = site.made.members
+    site.use(one)
+    site.made.stop()
+    shutil.copytree(one.data, one.data + ".old")
+    site.start().use(one)
+    for name, flags in (("recover", []), ("forced", ["--force-new-cluster"])):
+        site.made.stop()
+        shutil.rmtree(one.data)
+        shutil.copytree(one.data + ".old", one.data)
+        if not flags:
+            disasters.recover(one)
+        site.start(*flags).check_raised(f"{name}, a sole member's old copy")
+    revision = site.seen["revision"]
+    site.made.stop()
+    check.equal("a forgotten flag raises nothing", site.start("--force-new-cluster").use(one)["revision"], revision + 1)
+    site.made.stop()
 
 
 def exact_copy(run):
@@ -177,7 +197,7 @@ def last_release(run, old):
 
 def test(run):
     old = run.arguments.old and os.path.abspath(run.arguments.old)
-    for part in (restores, recoveries, exact_copy, wrong_clock):
+    for part in (restores, recoveries, sole_member, exact_copy, wrong_clock):
         part(run)
     if not run.engine:
         last_release(run, old or releases.release())
