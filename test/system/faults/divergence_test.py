@@ -291,6 +291,7 @@ def split(scene):
     m1.stop()
     code, output = command(scene.run, scene.run.binary, "recover", m1.data, "--force")
     scene.check("m1 is recovered as a cluster of its own", code == 0, output)
+    m1.peer_url = m1.advertised = f"http://127.0.0.1:{scene.run.take_ports(1)[0]}"  # out of the former members' reach
     m1.start()
     put(m1, b"k", b"left")
     put(m2, b"k", b"right")

@@ -150,7 +150,8 @@ def fill(site, m, _):
 
 
 def lose(site, m, _):
-    """Its member may make a file meanwhile."""
+    """Its member may make a file meanwhile. It would exit if that were a segment, which a new cluster begins at once."""
+    cluster.wait_until("the next segment is ready", pathlib.Path(m.data, "log/0000000000000003.log").exists)
     cluster.wait_until("the directory is gone", lambda: shutil.rmtree(m.data, ignore_errors=True) or not os.path.exists(m.data))
 
 
