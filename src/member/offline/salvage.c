@@ -20,6 +20,7 @@
 
 struct source {
     struct bytes image;
+    uint8_t *resized; /* holds the image if the file has the wrong size; NULL: it is mapped */
     uint64_t number;
     uint64_t prefix;              /* of its name in damaged/ */
     struct segment_header header; /* zeros if it is damaged */
@@ -70,6 +71,17 @@ static enum status add_snapshot(struct salvage *s, uint64_t slot, struct bytes *
     return status == STATUS_UNSUPPORTED ? status : STATUS_OK;
 }
 
+/* The scanner refuses a whole segment of the wrong size. With zeros in place of the missing part,
+ * it accepts the records before the cut. */
+static void resize_image(struct source *source)
+{
+    struct bytes file = source->image;
+    source->resized = mem_zero(mem_system(), source->header.size);
+    memcpy(source->resized, file.data, min_u64(file.size, source->header.size));
+    source->image = bytes_of(source->resized, source->header.size);
+    file_unmap(file);
+}
+
 static enum status add_segment(struct salvage *s, uint64_t prefix, uint64_t number,
                                struct bytes *file)
 {
@@ -81,6 +93,8 @@ static enum status add_segment(struct salvage *s, uint64_t prefix, uint64_t numb
         return STATUS_TOO_LARGE;
     if (status != STATUS_OK)
         source.header = (struct segment_header){0};
+    else if (file->size != source.header.size)
+        resize_image(&source);
     s->sources = mem_grow(mem_system(), s->sources, &s->capacity, s->count + 1, sizeof source);
     uint32_t at = s->count++;
     for (; at > 0 && s->sources[at - 1].number > number; at--)
@@ -362,8 +376,13 @@ uint64_t salvage_slot_seen(const struct salvage *s)
 
 void salvage_close(struct salvage *s)
 {
-    for (uint32_t i = 0; i < s->count; i++)
-        file_unmap(s->sources[i].image);
+    for (uint32_t i = 0; i < s->count; i++) {
+        const struct source *source = &s->sources[i];
+        if (source->resized != NULL)
+            mem_free(mem_system(), source->resized, source->image.size);
+        else
+            file_unmap(source->image);
+    }
     file_unmap(s->snapshot);
     mem_free(mem_system(), s->sources, s->capacity * sizeof *s->sources);
     mem_free(mem_system(), s, sizeof *s);

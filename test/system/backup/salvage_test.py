@@ -5,6 +5,7 @@
  - One log can be spread over several name prefixes, beside later logs.
  - A sole member, also a recovered one, refuses to start on damage, and can be recovered.
  - A snapshot is used with the log after it, or alone. Entries after a gap are never used.
+ - A segment of the wrong size is used up to the first record that was cut.
  - No member starts while its files are being replaced, and the command resumes from each step.
 """
 import hashlib
@@ -213,9 +214,28 @@ def sole_member(run, check):
     member.stop()
 
 
+def wrong_size(run, check):
+    made = run.cluster(size=1, name="size").start()
+    member = made.members[0]
+    put(member, KEYS)
+    member.stop()
+    shutil.copytree(member.data, member.data + "-copy")
+    log = next(path for path in files(member, "log/*.log") if KEYS[-1] in path.read_bytes())
+    data = log.read_bytes()
+    for name, path, size, kept in (("only zeros are cut", log, len(data) - 4096, KEYS),
+                                   ("a record is cut", log, data.index(KEYS[20]), KEYS[:20]),
+                                   ("the file has grown", log, len(data) + 100, KEYS),
+                                   ("the first segment is cut", files(member, "log/*.log")[0], len(data) // 2, KEYS)):
+        shutil.rmtree(member.data)
+        shutil.copytree(member.data + "-copy", member.data)
+        os.truncate(path, size)
+        check.equal(f"{name}: the intact records are kept", recovered_keys(run, check, made, name), kept)
+        member.stop()
+
+
 def test(run):
     check = cluster.Checks()
-    for part in (sole_member, all_members):
+    for part in (wrong_size, sole_member, all_members):
         cluster.say(part.__name__.replace("_", " "))
         part(run, check)
     check.finish()
