@@ -119,7 +119,7 @@ static void print_members(const json_t *members, const json_t *answers, FILE *ou
     static const char *const titles[] = {"MEMBER", "ROLE", ">TERM",    ">REVISION",
                                          ">SLOTS", ">LAG", ">CONTACT", ">SYNC P99",
                                          ">QUOTA", ">AGE", "VERSION",  NULL};
-    static const char *const spare[] = {"SYNC P99", "REVISION", "TERM", "SLOTS",
+    static const char *const spare[] = {"SYNC P99", "TERM", "REVISION", "SLOTS",
                                         "QUOTA",    "AGE",      NULL};
     const void *sorted[MEMBERS_MAX];
     size_t count = 0;
