@@ -1,6 +1,8 @@
 /* A cluster is restored or recovered, and its former members return in any order. The simulator's
  * other oracles know only one history, so these runs use only the oracle `rivals`. */
 #include "replica/internal.h"
+#include "replica/membership/membership.h"
+#include "replica/membership/rivals/state.h"
 #include "replica/succession.h"
 #include "replica/support_cluster.h"
 #include "sim/internal.h"
@@ -276,6 +278,32 @@ static void a_restore_serves_once_the_former_members_are_stopped(void **state)
     }
 }
 
+/* A member was added to a restored cluster at an address that an unrelated cluster still dials. */
+static void a_reused_address_stops_neither_cluster(void **state)
+{
+    (void)state;
+    uint8_t asked[1024];
+    uint8_t answered[1024];
+    struct buffer question = buffer_over(asked, sizeof asked);
+    struct buffer answer = buffer_over(answered, sizeof answered);
+    lose_quorum_and_supersede(1, true);
+    struct replica *r = cluster_replica(run.c, 0);
+    struct identity *initial = r->config.identity;
+    struct identity added = *initial;
+    added.initial_members = 0;
+    struct profile caller = {.link = 1, .cluster = added.cluster + 1, .led_ms = LED_ALWAYS};
+    caller.has_data = caller.dials = caller.outlived = true;
+    profile_encode(&question, &caller);
+    r->config.identity = &added;
+    check(identity_initial_index(&added, r->self) < 0);
+    check(rivals_on_question(r, buffer_bytes(&question), &answer));
+    r->config.identity = initial;
+    struct profile own;
+    check(profile_decode(buffer_bytes(&answer), &own));
+    check(own.began_ms == 0 && !own.stopped && all_serve(run.successors));
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -283,6 +311,7 @@ int main(void)
         cmocka_unit_test(a_mistake_stops_no_healthy_cluster),
         cmocka_unit_test(a_former_member_withdraws_a_wrong_verdict),
         cmocka_unit_test(a_restore_serves_once_the_former_members_are_stopped),
+        cmocka_unit_test(a_reused_address_stops_neither_cluster),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

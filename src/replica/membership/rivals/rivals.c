@@ -127,16 +127,26 @@ static bool is_running(const struct replica *r)
     return r->started && !r->failed && r->rivals->started_ns != 0;
 }
 
+/* A member that was added later may have the address of an unrelated cluster's dead member. */
+static bool is_unrelated(const struct replica *r, const struct profile *caller)
+{
+    const struct identity *identity = r->config.identity;
+    return caller->cluster != identity->cluster && identity_initial_index(identity, r->self) < 0;
+}
+
 bool rivals_on_question(struct replica *r, struct bytes question, struct buffer *answer)
 {
     struct profile caller;
     if (!is_running(r) || !profile_decode(question, &caller))
         return false;
     former_on_call(r, &caller);
-    successor_on_call(r, &caller);
+    if (!is_unrelated(r, &caller))
+        successor_on_call(r, &caller);
     sole_on_call(r, &caller);
     conclude(r, replica_now(r));
     struct profile own = profile_own(r);
+    if (is_unrelated(r, &caller))
+        own.began_ms = 0;
     int index = former_peer_at(r, caller.url);
     own.expects = index >= 0;
     own.outlived = index >= 0 && (r->rivals->outlived & INDEX_BIT(index)) != 0;
