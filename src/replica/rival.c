@@ -29,11 +29,13 @@ static const struct {
                       "To keep the new cluster, stop all members of the former one. To keep the "
                       "former cluster, stop the new one, and rejoin its members with empty data "
                       "directories."},
-    [RIVAL_REFUSED] = {"does not serve, because it was recovered although its former cluster "
-                       "still had a leader",
-                       "To keep the former cluster, start this member with an empty data directory "
-                       "and --initial-cluster-state existing. To keep this member's data instead, "
-                       "stop it and all former members, and run `synod recover` on it again."},
+    [RIVAL_REFUSED] = {"does not serve, because it was restored or recovered although its "
+                       "former cluster still had a leader",
+                       "To keep this member's data, stop it and all former members, and run "
+                       "`synod recover` on it, or repeat the restore. To keep the former cluster, "
+                       "move this member's data directory aside, because it may have writes that "
+                       "the former cluster lacks, and start it with --initial-cluster-state "
+                       "existing."},
 };
 
 const char *rival_cause(enum rival rival)

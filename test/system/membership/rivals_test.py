@@ -129,10 +129,11 @@ def erased_first_member(run, check):
     made.stop()
 
 
-def restore(made, member):
+def restore(made, member, members=None):
+    listed = ",".join(f"{each.name}={each.advertised}" for each in members or [member])
     shutil.rmtree(member.data)
     offline(made, "snapshot", "restore", os.path.join(made.folder, "backup.db"), "--name", member.name, "--data-dir", member.data,
-            "--initial-advertise-peer-urls", member.advertised, "--initial-cluster", f"{member.name}={member.advertised}")
+            "--initial-advertise-peer-urls", member.advertised, "--initial-cluster", listed)
 
 
 def former_members(run, check, how):
@@ -216,14 +217,38 @@ def mistakes(run, check):
     os.mkdir(three.data)
     restore(made, three)
     three.start()
-    await_refusal([three], STILL_RUNS)
-    check("the healthy cluster has never stopped", writes(one) and never_stopped([one, two]))
+    await_refusal([three], NEVER_LOST)
+    kill([one, two])
+    time.sleep(7)
+    serve([one, two])
+    check("the healthy cluster has never stopped", writes(one) and never_stopped([one, two]) and refuses(three))
+    made.stop()
+    offline(made, "recover", three.data, "--force")
+    serve([three])
+    check("a recovery clears the refusal of a restored member", writes(three))
     made.stop()
     shutil.rmtree(three.data)
     os.rename(three.data + ".recovered", three.data)
     offline(made, "recover", three.data, "--force")
     serve([three])
     check("another recovery clears the refusal", writes(three))
+    made.stop()
+
+
+def one_after_another(run, check):
+    made = run.cluster(name="rolling").start()
+    made.as_root("put", "k", "old")
+    made.as_root("snapshot", "save", os.path.join(made.folder, "backup.db"))
+    made.as_root("put", "k", "new")
+    for member in made.members:
+        member.stop()
+        restore(made, member, made.members)
+        member.start()
+        if member is made.members[0]:
+            await_refusal([member], STILL_RUNS)
+            time.sleep(8)
+    await_health(made.members)
+    check("members can be restored one after another", "old" in synod(made.members[0], "get", "k")[1])
     made.stop()
 
 
@@ -253,7 +278,8 @@ def previous_release(run, check, old):
 def test(run):
     check = cluster.Checks()
     old = os.path.abspath(run.arguments.old) if run.arguments.old else releases.release()
-    parts = [lambda part=part: part(run, check) for part in (unused_stores, used_stores, erased_first_member, grown_successor, mistakes)]
+    parts = [lambda part=part: part(run, check) for part in (unused_stores, used_stores, erased_first_member, grown_successor, mistakes,
+                                                          one_after_another)]
     parts += [lambda how=how: former_members(run, check, how) for how in ("recovered", "forced", "restored")]
     cluster.side_by_side([*parts, lambda: previous_release(run, check, old)], 400)
     check.finish()

@@ -227,14 +227,12 @@ static void a_mistake_stops_no_healthy_cluster(void **state)
         cluster_run(run.c, 10 * SECOND);
         rivals_judge(run.sim);
         check(all_serve(run.former) && all_refuse(run.successors));
-        if (!restores) {
-            crash(run.former | run.successors);
-            return_in_any_order(run.successors);
-            cluster_run(run.c, 10 * SECOND);
-            return_in_any_order(run.former);
-            cluster_run(run.c, 10 * SECOND);
-            check(all_serve(run.former) && all_refuse(run.successors));
-        }
+        crash(run.former | run.successors);
+        return_in_any_order(run.successors);
+        cluster_run(run.c, 10 * SECOND);
+        return_in_any_order(run.former);
+        cluster_run(run.c, 10 * SECOND);
+        check(all_serve(run.former) && all_refuse(run.successors));
         end();
     }
 }
@@ -260,7 +258,7 @@ static void a_former_member_withdraws_a_wrong_verdict(void **state)
     }
 }
 
-static void a_restore_serves_once_the_former_members_are_stopped(void **state)
+static void a_repeated_restore_serves_once_the_former_members_are_stopped(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS / 3; seed++) {
@@ -269,6 +267,7 @@ static void a_restore_serves_once_the_former_members_are_stopped(void **state)
         cluster_run(run.c, 10 * SECOND);
         check(all_refuse(run.successors));
         crash(run.former);
+        restore();
         cluster_run(run.c, 15 * SECOND);
         check(all_serve(run.successors));
         return_in_any_order(run.former);
@@ -310,7 +309,7 @@ int main(void)
         cmocka_unit_test(former_members_yield),
         cmocka_unit_test(a_mistake_stops_no_healthy_cluster),
         cmocka_unit_test(a_former_member_withdraws_a_wrong_verdict),
-        cmocka_unit_test(a_restore_serves_once_the_former_members_are_stopped),
+        cmocka_unit_test(a_repeated_restore_serves_once_the_former_members_are_stopped),
         cmocka_unit_test(a_reused_address_stops_neither_cluster),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

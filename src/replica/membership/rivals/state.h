@@ -2,8 +2,8 @@
  * no link, so they exchange profiles in questions and answers. Each file has the rules for one
  * role, and rivals.c closes the gate for clients.
  *
- * Invariants: a verdict changes no vote and no log entry. It is recorded only if it comes from an
- * address that this member has dialled, because any process can call. */
+ * Invariants: a verdict changes no vote and no log entry. Any process can call, so a member never
+ * dials a caller's URL, and only an initial member of a restored cluster records a call. */
 #ifndef SYNOD_REPLICA_RIVALS_STATE_H
 #define SYNOD_REPLICA_RIVALS_STATE_H
 
@@ -80,6 +80,7 @@ struct rivals {
     bool founds;         /* this member decides whether the new cluster may begin */
     uint64_t begins_ns;  /* not before then */
     uint64_t inquire_ns; /* the former peers are asked until then */
+    uint64_t refuses_ns; /* from then, the call of a running former cluster is recorded */
     struct sighting former;
     struct sighting former_told; /* by a peer */
 

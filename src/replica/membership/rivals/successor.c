@@ -3,8 +3,8 @@
  * that time was never lost, so this one yields instead.
  *
  * A recovery records the former peers. The member asks them, and records a refusal. A backup need
- * not name them, so a restored member learns of them only by their calls, and yields while these
- * last. */
+ * not name them, so a restored member learns of them only by their calls. It yields while these
+ * last, and records a refusal once all members of its cluster are restored. */
 #include "replica/membership/rivals/state.h"
 
 #include "replica/recovery/recovery.h"
@@ -58,6 +58,39 @@ static bool was_never_lost(const struct replica *r, const struct profile *former
     return former->led_ms != 0 && (has_begun(r) ? former->outlived : r->rivals->founds);
 }
 
+static void refuse(struct replica *r)
+{
+    struct saved_succession *saved = &r->rivals->successor;
+    saved->changed |= !saved->record.refused;
+    saved->record.refused = true;
+}
+
+/* Every peer has answered as a member of this cluster, so any earlier beginning is known too. */
+static bool is_fully_restored(const struct replica *r)
+{
+    const struct rivals *v = r->rivals;
+    const struct configuration *configuration = &r->era.configuration;
+    member_set restored = v->answered & ~v->strangers;
+    for (uint32_t i = 0; i < configuration->count; i++) {
+        if (configuration->members[i].node != r->self && (restored & INDEX_BIT(i)) == 0)
+            return false;
+    }
+    return v->successor.record.former_count == 0 &&
+           identity_initial_index(r->config.identity, r->self) >= 0;
+}
+
+/* If members are restored one after another, those that are left out report their leader for one
+ * more election. */
+static void on_running_former(struct replica *r, const struct profile *caller, uint64_t now)
+{
+    struct rivals *v = r->rivals;
+    bool restored = former_peer_at(r, caller->url) < 0 && is_fully_restored(r);
+    if (!restored || now >= v->former.until_ns)
+        v->refuses_ns = now + rivals_election_ns(r) + 2 * r->election_ns;
+    if (restored && (r->era.configuration.count == 1 || now >= v->refuses_ns))
+        refuse(r);
+}
+
 /* Once a former cluster has shown a leader, its elections and restarts change nothing. */
 void successor_on_call(struct replica *r, const struct profile *caller)
 {
@@ -68,6 +101,8 @@ void successor_on_call(struct replica *r, const struct profile *caller)
     v->inquire_ns = now + INQUIRY_NS;
     await_election(r, caller);
     bool continues = now < v->former.until_ns && caller->link == v->former.link && !caller->stopped;
+    if (was_never_lost(r, caller))
+        on_running_former(r, caller, now);
     if (continues || was_never_lost(r, caller))
         sighting_note(r, &v->former, caller);
 }
@@ -93,8 +128,7 @@ static void on_former_peer(struct replica *r, const struct profile *former)
         await_election(r, former);
     if ((former->expects && was_never_lost(r, former)) || is_earlier_recovery(r, former)) {
         sighting_note(r, &v->former, former);
-        v->successor.changed |= !v->successor.record.refused;
-        v->successor.record.refused = true;
+        refuse(r);
     }
 }
 
