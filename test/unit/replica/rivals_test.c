@@ -61,17 +61,17 @@ static void end(void)
 
 /* --- The operator ----------------------------------------------------------------------------- */
 
-static void recover(void)
+static void recover(uint32_t member)
 {
-    struct sim_member *m = &run.sim->members[0];
-    cluster_crash(run.c, 0, false);
-    m->identity.generation += GENERATION;
+    struct sim_member *m = &run.sim->members[member];
+    cluster_crash(run.c, member, false);
+    m->identity.generation += GENERATION + member;
     m->adopts = true;
     struct succession record = {.link = identity_link(&m->identity)};
-    members_each (i, run.former)
+    members_each (i, (run.former | run.successors) & ~(1U << member))
         succession_add_former(&record, bytes_text(run.sim->seeds[i]));
     check(succession_write(&m->world, &run.sim->pool.mem, SUCCESSOR_FILE, &record) == STATUS_OK);
-    cluster_go_alone(run.c, 0);
+    cluster_go_alone(run.c, member);
 }
 
 /* The backup is empty. */
@@ -94,7 +94,7 @@ static void supersede(bool restores)
     if (restores)
         restore();
     else
-        recover();
+        recover(0);
 }
 
 static void separate(member_set one, member_set other, bool cut)
@@ -247,7 +247,7 @@ static void a_former_member_withdraws_a_wrong_verdict(void **state)
         if (rest != 4) {
             separate(3, rest, true);
             cluster_run(run.c, 10 * SECOND);
-            recover();
+            recover(0);
             cluster_run(run.c, 15 * SECOND);
             check(all_refuse(2) && all_serve(rest | 1));
             separate(3, rest, false);
@@ -303,6 +303,28 @@ static void a_reused_address_stops_neither_cluster(void **state)
     end();
 }
 
+static void of_two_recoveries_the_one_in_service_stays(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS / 3; seed++) {
+        bool first_is_lost = seed % 2 == 0;
+        member_set serving = first_is_lost ? 2 : 1;
+        lose_quorum_and_supersede(seed, false);
+        crash(first_is_lost ? 1 : 0);
+        cluster_restart(run.c, 1);
+        recover(1);
+        cluster_run(run.c, 20 * SECOND);
+        return_in_any_order(first_is_lost ? 1 : 0);
+        cluster_run(run.c, 10 * SECOND);
+        check(all_serve(serving) && all_refuse(3 & ~serving));
+        crash(serving);
+        return_in_any_order(serving);
+        cluster_run(run.c, 10 * SECOND);
+        check(all_serve(serving) && all_refuse(3 & ~serving));
+        end();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -311,6 +333,7 @@ int main(void)
         cmocka_unit_test(a_former_member_withdraws_a_wrong_verdict),
         cmocka_unit_test(a_repeated_restore_serves_once_the_former_members_are_stopped),
         cmocka_unit_test(a_reused_address_stops_neither_cluster),
+        cmocka_unit_test(of_two_recoveries_the_one_in_service_stays),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -107,17 +107,21 @@ void successor_on_call(struct replica *r, const struct profile *caller)
         sighting_note(r, &v->former, caller);
 }
 
-/* Two survivors of one cluster were each recovered. Both reach the same result. */
-static bool is_earlier_recovery(const struct replica *r, const struct profile *other)
+/* Two survivors of one cluster were each recovered. The later one has replaced the earlier one,
+ * unless that has had a leader all the time since. Both reach the same result. */
+static bool yields_to_recovery(const struct replica *r, const struct profile *other)
 {
-    const struct succession *own = &r->rivals->successor.record;
+    struct profile own = profile_own(r);
     if (other->cluster != r->config.identity->cluster || !other->alone || other->stopped ||
         other->began_ms == 0 || r->era.configuration.count > 1)
         return false;
     if (!has_begun(r))
         return true;
-    return other->began_ms != own->began_ms ? other->began_ms < own->began_ms
-                                            : other->link < own->link;
+    if (other->began_ms == own.began_ms)
+        return other->link < own.link;
+    if (other->began_ms < own.began_ms)
+        return other->led_ms > own.age_ms;
+    return own.led_ms <= other->age_ms;
 }
 
 /* A former address may belong to an unrelated cluster by now, which does not expect this member. */
@@ -126,7 +130,7 @@ static void on_former_peer(struct replica *r, const struct profile *former)
     struct rivals *v = r->rivals;
     if (former->expects)
         await_election(r, former);
-    if ((former->expects && was_never_lost(r, former)) || is_earlier_recovery(r, former)) {
+    if ((former->expects && was_never_lost(r, former)) || yields_to_recovery(r, former)) {
         sighting_note(r, &v->former, former);
         refuse(r);
     }
