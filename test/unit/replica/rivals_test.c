@@ -325,6 +325,26 @@ static void of_two_recoveries_the_one_in_service_stays(void **state)
     }
 }
 
+static void a_cluster_that_has_served_only_briefly_stays(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        begin(seed, false);
+        crash(run.former);
+        supersede(seed % 2 == 0);
+        for (int i = 0; i < 20000 && !cluster_replica(run.c, 0)->ready; i++)
+            cluster_run(run.c, MILLISECOND);
+        check(replica_readable(cluster_replica(run.c, 0)) == STATUS_OK);
+        crash(run.successors);
+        return_in_any_order(run.former);
+        cluster_run(run.c, 3 * SECOND);
+        return_in_any_order(run.successors);
+        cluster_run(run.c, 10 * SECOND);
+        check(all_refuse(run.former) && all_serve(run.successors));
+        end();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -334,6 +354,7 @@ int main(void)
         cmocka_unit_test(a_repeated_restore_serves_once_the_former_members_are_stopped),
         cmocka_unit_test(a_reused_address_stops_neither_cluster),
         cmocka_unit_test(of_two_recoveries_the_one_in_service_stays),
+        cmocka_unit_test(a_cluster_that_has_served_only_briefly_stays),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -168,11 +168,12 @@ bool rivals_on_answer(struct replica *r, const char *url, struct bytes answer)
     return true;
 }
 
-/* The engine may be about to start, so until then every iteration counts. */
+/* Until the engine has started and a new cluster has begun, every iteration counts. */
 void rivals_tick(struct replica *r, uint64_t now)
 {
     struct rivals *v = r->rivals;
-    if (r->config.alone || (!time_for(&v->tick_ns, now, TICK_NS) && r->engine_started))
+    bool begins = r->config.identity->generation != 0 && v->successor.record.began_ms == 0;
+    if (r->config.alone || (!time_for(&v->tick_ns, now, TICK_NS) && r->engine_started && !begins))
         return;
     if (v->started_ns == 0) {
         v->started_ns = now;

@@ -163,6 +163,13 @@ void successor_on_answer(struct replica *r, int index, const char *url, const st
     }
 }
 
+static bool is_sole_member(const struct replica *r)
+{
+    return r->era.configuration.count == 1 && r->era.configuration.members[0].node == r->self;
+}
+
+/* The beginning must be on disk before the first write, or a restart would forget it. So a sole
+ * member begins before its engine starts. It does not wait for a disk that has refused the file. */
 uint64_t successor_tick(struct replica *r, uint64_t now, bool asks)
 {
     struct rivals *v = r->rivals;
@@ -173,10 +180,14 @@ uint64_t successor_tick(struct replica *r, uint64_t now, bool asks)
     bool inquires = now < v->inquire_ns && !record->refused && record->former_count > 0;
     for (uint32_t i = 0; asks && inquires && i < record->former_count; i++)
         profile_ask(r, bytes_text(record->former[i]), &own);
-    if (!has_begun(r) && now >= v->begins_ns && own.led_ms != 0 && !own.contested)
+    bool can_serve = own.led_ms != 0 || (is_sole_member(r) && !own.stopped);
+    if (!has_begun(r) && now >= v->begins_ns && can_serve && !own.contested)
         begin(r, rivals_wall_ms(r));
     if (!has_begun(r) || own.contested) /* the peers know the beginning, or must stop too */
         v->consult_ns = now + SECOND;
     v->active |= inquires || !has_begun(r);
+    bool saves = v->successor.retry_ns == 0 && (v->successor.changed || v->successor.writing);
+    if (is_sole_member(r) && !own.stopped && (saves || !has_begun(r)))
+        return TIME_NEVER;
     return v->founds && !has_begun(r) ? v->begins_ns : 0;
 }
