@@ -22,7 +22,8 @@ static const struct {
                          "cluster",
                          "Stop it, empty its data directory, and add it to the new cluster. To "
                          "return to the old cluster instead, stop the new one and all former "
-                         "members, delete the file `" REPLACED_FILE "` in each former member's "
+                         "members, move the new cluster's data directories aside so that it cannot "
+                         "start again, delete the file `" REPLACED_FILE "` in each former member's "
                          "data directory, and start the former members."},
     [RIVAL_FORMER] = {"does not serve, because the cluster that it was restored or recovered to "
                       "replace is still running",

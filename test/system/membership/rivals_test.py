@@ -158,7 +158,8 @@ def former_members(run, check, how):
     one.start()
     two.start()
     await_refusal([one, two], REPLACED)
-    check(f"{how}: the log has the way back", "delete the file `replaced`" in one.log_tail(1000))
+    check(f"{how}: the log has the way back", all(
+        step in one.log_tail(1000) for step in ("move the new cluster's data directories aside", "delete the file `replaced`")))
     made.stop()
     for member in one, two:
         os.remove(os.path.join(member.data, "replaced"))
