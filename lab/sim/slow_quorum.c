@@ -86,10 +86,13 @@ void slow_quorum_on_delivery(struct sim *sim, uint32_t from, uint32_t to)
         q->leader = NULL;
 }
 
-/* A leader loses its quorum while a survivor that has changed its address is not connected. */
-static void note_links(struct sim *sim)
+/* A leader loses its quorum while a survivor that has changed its address is not connected, and
+ * while the slow member does not vote, because it loads a snapshot in place of its state. */
+static void note_absences(struct sim *sim)
 {
     struct slow_quorum *q = &sim->slow_quorum;
+    if (q->slow->replica != NULL && q->slow->replica->installing)
+        q->leader = NULL;
     for (uint32_t i = 0; q->leader != NULL && i < sim->options.members; i++) {
         if ((q->survivors >> i & 1) != 0 && i != q->leader->index &&
             !(sim->links[i][q->leader->index].up && sim->links[q->leader->index][i].up))
@@ -115,7 +118,7 @@ enum sick_outcome slow_quorum_watch(struct sim *sim)
         q->progress_ns = sim->now;
     }
     note_segment_switch(sim);
-    note_links(sim);
+    note_absences(sim);
     /* A killed leader or owner of slots is not replaced while it may be applying a slow entry. */
     const struct replica *judge = leader != NULL ? leader->replica : q->slow->replica;
     if (judge != NULL && (leader == NULL || judge->ops->owner != NULL) &&
