@@ -120,7 +120,7 @@ static void print_members(const json_t *members, const json_t *answers, FILE *ou
                                          ">SLOTS", ">LAG", ">CONTACT", ">SYNC P99",
                                          ">QUOTA", ">AGE", "VERSION",  NULL};
     static const char *const spare[] = {"SYNC P99", "TERM", "REVISION", "SLOTS",
-                                        "QUOTA",    "AGE",      NULL};
+                                        "QUOTA",    "AGE",  NULL};
     const void *sorted[MEMBERS_MAX];
     size_t count = 0;
     double furthest = 0;
