@@ -36,8 +36,7 @@ bool stores_suspected(json_t *round)
     return false;
 }
 
-/* Takes the reference to `warning`. A cluster that is unavailable stays so. */
-static void degrade(json_t *health, const char *headline, json_t *warning)
+void survey_degrade(json_t *health, const char *headline, json_t *warning)
 {
     json_array_insert_new(json_object_get(health, "findings"), 0, warning);
     if (strcmp(field_text(health, "health"), "unavailable") == 0)
@@ -70,7 +69,7 @@ void stores_report(json_t *document, json_t *first, const json_t *second)
         struct text text = text_of(list, sizeof list);
         if (list_lasting(json_object_iter_value(at), json_object_get(second, id), &text) < 2)
             continue;
-        degrade(
+        survey_degrade(
             health, "Degraded: the endpoints are separate stores, not one cluster",
             json_pack("{ss s[s] so ss}", "kind", "separate stores", "members", id, "text",
                       json_sprintf("separate stores have the same cluster ID and member ID, "
@@ -101,10 +100,10 @@ void stores_report_foreign(struct survey *survey, const struct session *session)
             text_print(&text, "%s%s", text.size > 0 ? ", " : "", endpoint);
     }
     if (text.size > 0)
-        degrade(health, "Degraded: the endpoints belong to different clusters",
-                json_pack("{ss s[] so ss+}", "kind", "other cluster", "members", "text",
-                          json_sprintf("another cluster answers at %s", list), "advice", advice,
-                          add));
+        survey_degrade(health, "Degraded: the endpoints belong to different clusters",
+                       json_pack("{ss s[] so ss+}", "kind", "other cluster", "members", "text",
+                                 json_sprintf("another cluster answers at %s", list), "advice",
+                                 advice, add));
 }
 
 #define RECOVERED                                                                                  \
@@ -131,14 +130,18 @@ void stores_report_unlisted(struct survey *survey)
         const json_t *self = status_member(answer, field_id(answer, "member"));
         if (self == NULL || status_member(survey->best, field_id(answer, "member")) != NULL)
             continue;
+        const char *remedy = is_from_init(answer) ? described : advice;
+        if (rival_warning(answer) != NULL)
+            remedy = field_text(rival_warning(answer), "advice");
         const json_t *endpoint =
             json_object_iter_value(json_object_iter(json_object_iter_value(at)));
-        degrade(json_object_get(survey->best, "verdict"),
-                "Degraded: an endpoint is not a member of the cluster that serves",
-                json_pack(
-                    "{ss s[s] so ss}", "kind", "not a member", "members", id, "text",
-                    json_sprintf("%s is not a member of the cluster that serves, but answers at %s",
-                                 field_text(self, "name"), json_string_value(endpoint)),
-                    "advice", is_from_init(answer) ? described : advice));
+        survey_degrade(
+            json_object_get(survey->best, "verdict"),
+            "Degraded: an endpoint is not a member of the cluster that serves",
+            json_pack(
+                "{ss s[s] so ss}", "kind", "not a member", "members", id, "text",
+                json_sprintf("%s is not a member of the cluster that serves, but answers at %s",
+                             field_text(self, "name"), json_string_value(endpoint)),
+                "advice", remedy));
     }
 }

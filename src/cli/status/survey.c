@@ -29,6 +29,7 @@ static void release_one(struct survey *survey)
     json_decref(survey->unanswered);
     json_decref(survey->causes);
     json_decref(survey->foreign);
+    json_decref(survey->rivals);
     json_decref(survey->best);
     json_decref(survey->earlier);
     json_decref(survey->round);
@@ -87,8 +88,13 @@ void survey_add(struct survey *survey, const char *endpoint, const struct rpc *r
         survey->unanswered = json_object();
         survey->causes = json_object();
         survey->foreign = json_object();
+        survey->rivals = json_object();
         survey->round = json_object();
     }
+    if (rival_warning(document) != NULL)
+        json_object_set(survey->rivals, endpoint, document);
+    else
+        json_object_del(survey->rivals, endpoint);
     if (foreign) {
         problem = "it belongs to another cluster";
         json_object_set_new(survey->foreign, endpoint,
@@ -203,6 +209,7 @@ void survey_take_at(struct survey *survey, struct session *session,
         split_report(json_object_get(survey->best, "verdict"), survey->split[0], survey->split[1]);
     else
         stores_report_unlisted(survey);
+    rivals_report(survey);
 }
 
 /* The best answer may come from a member that lags. */
@@ -218,6 +225,9 @@ json_t *survey_document(struct survey *survey)
 {
     json_t *member;
     for (size_t i = 0; (member = status_member_at(survey->best, i)) != NULL; i++) {
+        if (rival_warning(answer_of(survey, member)) != NULL &&
+            json_object_get(member, "report") == NULL)
+            continue; /* its role and figures are those of another cluster */
         json_t *own = status_member(answer_of(survey, member), field_id(member, "id"));
         json_t *report = json_object_get(own, "report");
         json_object_set(member, "report", report);

@@ -13,6 +13,7 @@ struct survey {
     json_t *unanswered; /* error messages, by endpoint */
     json_t *causes;     /* their enum net_cause, likewise */
     json_t *foreign;    /* the cluster IDs of those endpoints that belong to another cluster */
+    json_t *rivals;     /* the documents of members that know of a rival cluster, by endpoint */
     json_t *best;       /* of the answers; NULL: there is none */
     json_t *earlier;    /* the previous `best`: lists members to ask if none answers */
     json_t *split[2];   /* answers from two separate clusters; NULL: there are none */
@@ -52,6 +53,8 @@ bool split_between(const json_t *document, const json_t *other);
 void split_report(json_t *health, const json_t *document, const json_t *other);
 
 /* stores.c */
+/* Puts a warning first, and takes its reference. A cluster that is unavailable stays so. */
+void survey_degrade(json_t *health, const char *headline, json_t *warning);
 /* Adds an answer to a round: an object that maps member IDs to processes, and those to endpoints.
  */
 void stores_note(json_t *round, const char *endpoint, const json_t *document);
@@ -65,6 +68,12 @@ void stores_report(json_t *document, json_t *first, const json_t *second);
 void stores_report_foreign(struct survey *survey, const struct session *session);
 /* Warns of endpoints that consider themselves members, although the serving members do not. */
 void stores_report_unlisted(struct survey *survey);
+
+/* rivals.c */
+/* The warning that the document's own member knows of a rival cluster. Borrowed; or NULL. */
+json_t *rival_warning(const json_t *document);
+/* Adds those warnings to the best document, in place of its guesses about the same members. */
+void rivals_report(struct survey *survey);
 
 /* shards.c */
 /* Follows survey_take. Surveys the other shards among the endpoints, adds the prefixes and

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """What the command line accepts is enforced, "Healthy" is true, and the printed advice works when it is followed.
 
-The parts: --era and flags that a verb does not use; members that were first started with other settings; and a cluster
-whose volumes were restored from snapshots of different ages.
+The parts: --era and flags that a verb does not use; members that were first started with other settings; rival clusters;
+and a cluster whose volumes were restored from snapshots of different ages.
 """
 import json
 import os
@@ -56,6 +56,51 @@ def guards(run, check):
         code, text = synod(run, [one], *words)
         flag = words[-1].split("=")[0]
         check(f"{words[0]} {words[1]} says that it ignores {flag}", code == 0 and f"{flag} has no effect" in text, text)
+    made.stop()
+
+
+def await_rival(run, member):
+    """The member's own warning, which its status has when no other member answers."""
+    def own():
+        verdict = json.loads(cluster.http_get(member.client_url + "/status.json")[1])["verdict"]
+        return "knows of a rival" in verdict["text"] and verdict["findings"][0]
+    cluster.wait_until(f"{member.name} refuses clients", lambda: "does not serve" in cluster.http_get(member.client_url + "/health")[1])
+    return cluster.wait_until(f"{member.name} knows of a rival", own, pause=0.2)
+
+
+def mistaken_recovery(run, check):
+    made = run.cluster(name="mistaken").start()
+    one, two, three = made.members
+    made.settle()
+    three.stop()
+    cluster.wait_until("the others serve", lambda: one.healthy() and two.healthy())
+    synod(run, [], "recover", three.data, "--force")
+    three.start()
+    own = await_rival(run, three)
+    cluster.wait_until("m3 rejects its former peers", lambda: "it belongs to another cluster" in one.log_tail(1000))
+    for asked in made.members, [three, one], [one]:
+        code, found = warnings(run, asked)
+        check("the status has the rival's cause and remedy, and no guess",
+              code == 1 and found.get("rival") == own and "rejected" not in found, found)
+    text = synod(run, made.members, "status")[1]
+    check("the table has one leader", re.findall(r"^m3 +(\w+)", text, re.MULTILINE) == ["rival"], text)
+    made.stop()
+
+
+def replaced_members(run, check):
+    made = run.cluster(name="replaced").start()
+    one, two, three = made.members
+    made.settle()
+    made.stop()
+    synod(run, [], "recover", three.data, "--force")
+    three.start()
+    cluster.wait_until("the recovered member serves", three.healthy)
+    one.start()
+    two.start()
+    own = [await_rival(run, member) for member in (one, two)]
+    found = json.loads(synod(run, made.members, "status", "--json")[1])["verdict"]["findings"]
+    check("replaced members get their cause and remedy", all(found.count(each) == 1 for each in own) and
+          all(each["advice"] == own[0]["advice"] for each in found if each["kind"] == "not a member"), found)
     made.stop()
 
 
@@ -183,7 +228,8 @@ def lost_votes(run, check):
 
 def test(run):
     check = cluster.Checks()
-    cluster.side_by_side([lambda part=part: part(run, check) for part in (guards, separate_stores, lost_votes)], 300)
+    parts = (guards, separate_stores, lost_votes, mistaken_recovery, replaced_members)
+    cluster.side_by_side([lambda part=part: part(run, check) for part in parts], 300)
     check.finish()
 
 
