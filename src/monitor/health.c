@@ -293,9 +293,12 @@ static void say_remedy(struct observer *observer, const struct cluster_health *h
         return;
     }
     if (apart != 0 && (apart & ~foreign) == 0) {
-        text_print(text, "%s %s in another cluster than %s; finish any restore on all members",
-                   view_names(view, apart, " and ").text, size_of(apart) == 1 ? "is" : "are",
-                   view->members[view->self].name);
+        const struct view_member *self = &view->members[view->self];
+        text_print(text, "%s %s in another cluster than %s", view_names(view, apart, " and ").text,
+                   size_of(apart) == 1 ? "is" : "are", self->name);
+        text_add(text, view->bootstrapping && self->report.slot == 0
+                           ? ", which has no data yet"
+                           : "; finish any restore on all members");
         return;
     }
     member_set cut = apart & ~stopped; /* they run, and need another remedy */

@@ -94,6 +94,32 @@ static bool find_current_member(struct session *session, uint64_t *ret_cluster)
     }
 }
 
+/* The status document of the session's current member; owned, or NULL. */
+static json_t *ask_status(struct session *session)
+{
+    Synod__HealthRequest request = SYNOD__HEALTH_REQUEST__INIT;
+    if (session_try(session, &rpc_health, &request.base) != EXIT_CODE_OK)
+        return NULL;
+    return status_parse(session_response(session));
+}
+
+/* A member that waits for its cluster lets every request for data time out. */
+static bool explain_empty(struct session *session)
+{
+    json_t *document = ask_status(session);
+    const json_t *self = status_member(document, field_id(document, "member"));
+    const json_t *report = json_object_get(self, "report");
+    bool empty =
+        report != NULL && field_number(report, "slot") == 0 && field_number(report, "votes") == 0;
+    if (empty)
+        print_safely(stderr,
+                     "synod %s: %s has no data to save, because it is still waiting for its "
+                     "cluster; `synod status` shows why\n",
+                     session->command, field_text(self, "name"));
+    json_decref(document);
+    return empty;
+}
+
 /* A diverged member serves snapshots but refuses this call, which moves the client to the next
  * endpoint. Unlike a read, the call also succeeds on a learner that exceeds its --max-staleness.
  * Other refusals are ignored, because etcd and proxies lack the method. */
@@ -143,6 +169,8 @@ static enum exit_code download(struct session *session, bool accept_diverged, st
     const struct grpc_connection *connection = &session->synod->home.connection;
     bool found = find_current_member(session, &saver->cluster);
     uint64_t epoch = connection->epoch;
+    if (!found && session->endpoints_count == 1 && explain_empty(session))
+        return EXIT_CODE_UNREACHABLE;
     enum exit_code code = session_login_or_explain(session);
     if (code == EXIT_CODE_OK)
         code = skip_diverged(session, accept_diverged && session->endpoints_count == 1);

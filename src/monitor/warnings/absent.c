@@ -85,6 +85,27 @@ static void warn_of_certificate(const struct view *view, uint32_t index,
     described_advise(view, health, REMEDY_CERTIFICATES);
 }
 
+/* The observer is an empty initial member, so the other cluster has the only data. */
+static void warn_of_own_cluster(const struct view *view, uint32_t index,
+                                struct cluster_health *health)
+{
+    const struct view_member *member = &view->members[index];
+    health_warn(health, "rejected", MEMBER_BIT(index),
+                "%s is in another cluster than %s: it was first started with other settings, or "
+                "was restored",
+                member->name, view->members[view->self].name);
+    health_advise(health,
+                  "The members that wait for it have no data to save. To keep the data of "
+                  "%s, stop them, and move their data directories aside. Then add them "
+                  "one at a time with `synod member add`, with %s in --endpoints.",
+                  member->name, member->name);
+    health_advise(health,
+                  "To start empty instead, stop %s, move its data directory aside, and "
+                  "start it with the same --initial-cluster and --initial-cluster-token as "
+                  "the others. If you are restoring a backup, restore it on all members.",
+                  member->name);
+}
+
 static void warn_of_rejection(const struct view *view, uint32_t index,
                               struct cluster_health *health)
 {
@@ -99,6 +120,18 @@ static void warn_of_rejection(const struct view *view, uint32_t index,
                       "aside, and restore it like the others, with the same snapshot, flags and "
                       "release. If you did not mean to restore %s, stop that member instead.",
                       member->name, restored);
+    } else if (member->foreign && view->bootstrapping) {
+        warn_of_own_cluster(view, index, health);
+    } else if (member->foreign && health->leader >= 0) {
+        health_warn(health, "rejected", MEMBER_BIT(index),
+                    "%s does not accept %s as its peer: a member of another cluster answers at %s",
+                    member->name, view->members[view->self].name, member->peer_url);
+        health_advise(health,
+                      "This cluster still serves. Read the log of that member, or run `synod "
+                      "status` with only its client URL. If it was restored or recovered on "
+                      "purpose, stop this cluster's members. Otherwise keep them running, stop "
+                      "%s, move its data directory aside, and start it with " TO_JOIN ".",
+                      member->name);
     } else {
         health_warn(health, "rejected", suspects(view, index, health),
                     "%s does not accept %s as its peer: %s", member->name,

@@ -82,6 +82,8 @@ def mistaken_recovery(run, check):
         code, found = warnings(run, asked)
         check("the status has the rival's cause and remedy, and no guess",
               code == 1 and found.get("rival") == own and "rejected" not in found, found)
+    cluster.wait_until("m1 does not advise a restore or a rejoin of itself", lambda: (
+        "keep them running" in (page := cluster.http_get(one.client_url + "/status.json")[1]) and "must rejoin" not in page))
     text = synod(run, made.members, "status")[1]
     check("the table has one leader", re.findall(r"^m3 +(\w+)", text, re.MULTILINE) == ["rival"], text)
     made.stop()
@@ -101,6 +103,41 @@ def replaced_members(run, check):
     found = json.loads(synod(run, made.members, "status", "--json")[1])["verdict"]["findings"]
     check("replaced members get their cause and remedy", all(found.count(each) == 1 for each in own) and
           all(each["advice"] == own[0]["advice"] for each in found if each["kind"] == "not a member"), found)
+    made.stop()
+
+
+def started_alone(run, check):
+    made = run.cluster(name="alone")
+    one, two, three = made.members
+    made.founders = [one]
+    one.start()
+    cluster.wait_until("m1 serves alone", one.healthy)
+    put(one, names(b"kept"))
+    one.stop()
+    made.founders = made.members
+    for member in made.members:
+        member.start()
+    cluster.wait_until("m1 rejects the others",
+                       lambda: all("it belongs to another cluster" in each.log_tail(1000) for each in (two, three)))
+    text = cluster.wait_until("m2 and m3 hear each other",
+                              lambda: "No quorum: m1 is" in (said := synod(run, [two], "status")[1]) and said)
+    check("the empty side is not told to finish a restore", "which has no data yet" in text and "finish any" not in text, text)
+    found = warnings(run, [two])[1]
+    check("it is told how to keep the data", "`synod member add`" in found["rejected"]["advice"], found)
+    code, text = synod(run, [two], "snapshot", "save", os.path.join(made.folder, "empty.db"), "--timeout=3s")
+    check("snapshot save says that it is empty", code == 4 and "m2 has no data to save" in text, text)
+    for member in two, three:
+        member.stop()
+        os.rename(member.data, member.data + ".aside")
+    made.members = [one]
+    for member in two, three:
+        await_healthy(run, made.members)
+        code, text = synod(run, [one], "member", "add", member.name, "--peer-urls", member.peer_url)
+        check(f"{member.name} is added to the store", code == 0, text)
+        member.joined = made.members = [*made.members, member]
+        member.start()
+    await_healthy(run, made.members)
+    check.equal("the advice keeps the data", keys_of(three), names(b"kept"))
     made.stop()
 
 
@@ -228,7 +265,7 @@ def lost_votes(run, check):
 
 def test(run):
     check = cluster.Checks()
-    parts = (guards, separate_stores, lost_votes, mistaken_recovery, replaced_members)
+    parts = (guards, separate_stores, lost_votes, mistaken_recovery, replaced_members, started_alone)
     cluster.side_by_side([lambda part=part: part(run, check) for part in parts], 300)
     check.finish()
 
