@@ -364,7 +364,10 @@ def decided_twice(run, check):
     made.settle()
     m2.kill()
     copy = m1.data + "-copy"
+    m1.send(signal.SIGSTOP)  # a running member renames files during the copy
+    os.waitid(os.P_PID, m1.process.pid, os.WSTOPPED)
     shutil.copytree(m1.data, copy)
+    m1.send(signal.SIGCONT)
     os.remove(os.path.join(copy, "origin"))  # so the member cannot tell that it is a copy
     for i in range(20):
         put(m3, b"k", b"forgotten %d" % i)
