@@ -2,6 +2,7 @@
 #include "cli/backup/backup.h"
 
 #include "archive/run/feed.h"
+#include "cli/status/survey.h"
 #include "world/real.h"
 
 #include <openssl/evp.h>
@@ -120,6 +121,31 @@ static bool explain_empty(struct session *session)
     return empty;
 }
 
+/* A member that knows of a rival cluster refuses calls with the same code as a diverged one. */
+static void explain_refusal(struct session *session, bool accepted)
+{
+    json_t *document = ask_status(session);
+    const json_t *rival = rival_warning(document);
+    if (rival != NULL && accepted)
+        print_safely(stderr, "warning: %s; `synod status` gives the remedy\n",
+                     field_text(rival, "text"));
+    else if (rival != NULL)
+        print_safely(stderr,
+                     "synod %s: %s. Try again with a member that serves in --endpoints. To save "
+                     "this member's data, run synod snapshot save with only its URL\n",
+                     session->command, field_text(rival, "text"));
+    else if (accepted)
+        fputs("warning: this member has diverged, so its data differs from the cluster's\n",
+              stderr);
+    else
+        fprintf(stderr,
+                "synod %s: only diverged members responded; try again with a healthy member in "
+                "--endpoints. To save a diverged member's data, run synod snapshot save with only "
+                "its URL\n",
+                session->command);
+    json_decref(document);
+}
+
 /* A diverged member serves snapshots but refuses this call, which moves the client to the next
  * endpoint. Unlike a read, the call also succeeds on a learner that exceeds its --max-staleness.
  * Other refusals are ignored, because etcd and proxies lack the method. */
@@ -128,22 +154,14 @@ static enum exit_code skip_diverged(struct session *session, bool accept_diverge
     struct synod_task *task =
         synod_call(session->synod, "/synod.v1.Browser/Overview", synod_text(""), SYNOD_CALL_READS);
     const struct synod_reply *reply = session_wait(session, task);
-    enum exit_code code = EXIT_CODE_OK;
-    if (reply->status != SYNOD_REFUSED) {
-        code = session_report(session, reply);
-    } else if (reply->grpc_code == GRPC_DATA_LOSS && accept_diverged) {
-        fputs("warning: this member has diverged, so its data differs from the cluster's\n",
-              stderr);
-    } else if (reply->grpc_code == GRPC_DATA_LOSS) {
-        fprintf(stderr,
-                "synod %s: only diverged members responded; try again with a healthy member in "
-                "--endpoints. To save a diverged member's data, run synod snapshot save with only "
-                "its URL\n",
-                session->command);
-        code = EXIT_CODE_FAILED;
-    }
+    bool refused = reply->status == SYNOD_REFUSED;
+    bool data_loss = refused && reply->grpc_code == GRPC_DATA_LOSS;
+    enum exit_code code = refused ? EXIT_CODE_OK : session_report(session, reply);
     synod_end(task);
-    return code;
+    if (!data_loss)
+        return code;
+    explain_refusal(session, accept_diverged);
+    return accept_diverged ? EXIT_CODE_OK : EXIT_CODE_FAILED;
 }
 
 static enum exit_code receive(struct session *session, struct saver *saver)

@@ -86,6 +86,11 @@ def mistaken_recovery(run, check):
         "keep them running" in (page := cluster.http_get(one.client_url + "/status.json")[1]) and "must rejoin" not in page))
     text = synod(run, made.members, "status")[1]
     check("the table has one leader", re.findall(r"^m3 +(\w+)", text, re.MULTILINE) == ["rival"], text)
+    for asked, kept in ([three, three], False), ([three], True):
+        path = os.path.join(made.folder, "rival.db")
+        code, text = synod(run, asked, "snapshot", "save", path)
+        check("snapshot save names the rival as the cause", code == 1 and own["text"] in text and "diverged" not in text and
+              os.path.exists(path + ".unconfirmed") == kept, text)
     made.stop()
 
 
