@@ -318,7 +318,7 @@ def full_disk(t):
     full = next(member for member in made.members if member is not leader)
     with open(f"{full.data}/ballast", "wb") as ballast:
         subprocess.run(["cat", "/dev/zero"], stdout=ballast, stderr=subprocess.DEVNULL, check=False)
-    t.source.fill("pad", 150, 100_000)
+    t.source.fill("pad", 200, 100_000)  # more than a segment of the log
     t.target.member.endpoint = ",".join([full.endpoint, *(member.endpoint for member in made.members if member is not full)])
     t.expect("it leaves a member whose disk is full", "", 0, "done")
     cluster.wait_until("the status shows the full disk", lambda: "is full" in cluster.http_get(f"{leader.client_url}/status.json", 60)[1])
