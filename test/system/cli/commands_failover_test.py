@@ -630,6 +630,7 @@ DATA = [
     App("topic delete {k}", before="topic publish {k} news", after=("topic show {k} --json", NOTHING)),
     Row("alarm list --json", r'"alarms":\[\]'),
     Row("alarm disarm --json", r'"alarms":\[\]'),
+    Row("upgrade finish", "The upgrade is finished"),
     Row("snapshot save {k}/saved.db", prepare=prepare_backup, check=check_backup),
     Row("backup {k}", prepare=prepare_backup, check=check_backup),
     Row("import zookeeper {k} /{k} --log-dir none --json", '"written":1',
@@ -775,7 +776,7 @@ DISCOVERING = [
     "status", "status --per-endpoint --cluster", "top --json", "top --space", "defrag --cluster", "member list", "member engine",
     "limit set --host 192.0.2.1 --writes 5", "limit list", "limit sync --from m2", "limit remove --host 192.0.2.1", "alarm disarm",
     "snapshot save {k}.db", "backup {k}", "archive retire", "plan 'rtt from {m1}' 'rtt m2 m3 1ms' 'layout m1 m2 m3'",
-    "shard list", "member remove m3"]
+    "shard list", "upgrade finish", "member remove m3"]
 SPLIT_INTO = "shard split moved/ --endpoints {plain} --to {m1} --to-cacert {ca} --to-user {root}"
 ARCHIVE = "archive run {k} --no-encryption --flush-interval 100ms"
 PRUNE = "apply {folder} --prune --dry-run"
