@@ -119,7 +119,7 @@ static bool replace(struct local_member *m, const char *directory, struct text *
     struct path theirs = path_in(directory, THEIRS);
     struct path draft = path_in(directory, DRAFT);
     struct path aside = path_in(directory, name);
-    (void)chmod(draft.text, 0444); /* for whoever looks for the files */
+    (void)chmod(draft.text, 0444); /* any user may read the note */
     if ((moves && rename(theirs.text, aside.text) != 0) || rename(draft.text, theirs.text) != 0 ||
         !sync_directory(AT_FDCWD, directory)) {
         (void)text_fail(why, "cannot replace %s: %s", theirs.text, strerror(errno));
