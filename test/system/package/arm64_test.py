@@ -110,7 +110,7 @@ def data(run, check):
         [restored] = copy.members
         output(run, *reader, "snapshot", "restore", f"{origin}.db", "--data-dir", restored.data, "--name", restored.name,
                "--initial-cluster", f"{restored.name}={restored.advertised}", "--initial-advertise-peer-urls", restored.advertised,
-               "--initial-cluster-token", copy.token, "--value-compression", "on")
+               "--initial-cluster-token", copy.token, "--value-compression", "on", "--keep-revisions")
         for what, one in ("data directory", member), ("backup", restored):
             one.cluster.start()
             check(f"{target} reads the {what} of {origin}", has_history(one, revisions))
