@@ -129,13 +129,13 @@ static void a_late_answer_of_the_lessor_counts(void **state)
     struct scene s = begin(0);
     cluster_grant(s.c, s.leader);
     assert_true(cluster_run_until_quiet(s.c, SECONDS));
-    const struct list *asks = &lessor_of(cluster_replica(s.c, s.lags))->asks;
-    for (uint32_t i = 0; i < 20 && list_empty(asks); i++)
+    const struct lessor *lessor = lessor_of(cluster_replica(s.c, s.lags));
+    for (uint32_t i = 0; i < 20 && list_empty(&lessor->asks); i++)
         cluster_touch_lease(s.c, s.lags);
-    assert_false(list_empty(asks));
+    assert_false(list_empty(&lessor->asks));
     for (uint32_t i = 0; i < 6; i++)
         hold_messages(&s, 800 * MS);
-    assert_true(list_empty(asks));
+    assert_true(list_empty(&lessor->asks) && list_empty(&lessor->sent));
     finish(&s);
 }
 
