@@ -85,13 +85,20 @@ void observe(bool may_cut)
     flow.cuts = front->calls_cut;
 }
 
+/* A client that resets a call frees its lane, so its next holder has the full time again. */
 void check_holders(void)
 {
     for (struct client *client = flow.clients; client < clients_end(); client++) {
-        bool holds = false;
-        list_each (at, &client->session->streams)
-            holds |= call_at(at)->pending != NULL;
-        client->holding_ticks = holds && lanes_have_waiters() ? client->holding_ticks + 1 : 0;
+        const struct call *holder = NULL;
+        list_each (at, &client->session->streams) {
+            if (call_at(at)->pending != NULL && (holder == NULL || call_at(at) == client->holder))
+                holder = call_at(at);
+        }
+        if (client->pace == STALLED && holder != client->holder)
+            client->holding_ticks = 0;
+        client->holder = holder;
+        client->holding_ticks =
+            holder != NULL && lanes_have_waiters() ? client->holding_ticks + 1 : 0;
         if (client->holding_ticks > STALL_TICKS) {
             require(client->pace != STALLED, "a stalled holder is cut while others wait");
             flow.reached[SLOW_HOLDER] = true;

@@ -105,6 +105,7 @@ struct client {
     uint64_t activity;
     uint64_t progress_earliest; /* bounds on the observation at which it last made progress */
     uint64_t progress_latest;
+    const struct call *holder;
     unsigned holding_ticks; /* while others waited, and since the last cut */
     bool evicted;
 };
