@@ -168,7 +168,7 @@ static void check_not_cut(const struct client *client)
 void check_counts(void)
 {
     const struct front *front = flow.front;
-    uint64_t unread = 0;
+    uint64_t unread = flow.elsewhere;
     uint64_t reserved = 0;
     uint64_t held = 0;
     for (struct client *client = flow.clients; client < clients_end(); client++) {
@@ -199,8 +199,8 @@ void check_memory(void)
 {
     for (struct client *client = flow.clients; client < clients_end(); client++)
         require(!client->evicted || !client_connected(client), "an evicted connection is closed");
-    require(flow.mem.used <= 5120 * KIB + 4 * (flow.front->unread_bytes - flow.front->loan.used) +
-                                 flow.front->held_bytes,
+    uint64_t buffered = flow.front->unread_bytes - flow.front->loan.used - flow.elsewhere;
+    require(flow.mem.used <= 5120 * KIB + 4 * buffered + flow.front->held_bytes,
             "the counts bound the allocated memory");
 }
 
@@ -242,9 +242,10 @@ void check_all_arrived(void)
         }
     }
     require(failed <= front->calls_cut, "only a cut or an eviction fails a client");
-    require(front->unread_bytes == 0 && front->held_bytes == 0 && front->reserved_bytes == 0 &&
-                list_empty(&front->readers) && list_empty(&front->holders) &&
-                list_empty(&front->shared) && front->pending_calls == 0 && front->loan.used == 0,
+    require(front->unread_bytes == flow.elsewhere && front->held_bytes == 0 &&
+                front->reserved_bytes == 0 && list_empty(&front->readers) &&
+                list_empty(&front->holders) && list_empty(&front->shared) &&
+                front->pending_calls == 0 && front->loan.used == 0,
             "all counts reach zero");
     for (unsigned i = 0; i < OUTPUT_LANES; i++)
         require(front->lanes[i].used == 0 && list_empty(&front->lanes[i].queued),

@@ -114,7 +114,8 @@ struct flow {
     uint64_t seed;
     struct prng prng;
     uint64_t trace;
-    bool scarce; /* the total is small enough to be reached */
+    bool scarce;        /* the total is small enough to be reached */
+    uint64_t elsewhere; /* unread output of further clients, which leaves nothing to borrow */
     size_t budget;
     size_t big_size;
     size_t requested; /* bytes, which bounds the cost of a seed */

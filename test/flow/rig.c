@@ -70,6 +70,8 @@ void server_open(bool mailboxes, size_t total)
     server.consul = consul_front_new(&flow.mem, &consul, &error);
     ensure(front_open(&config, &error, &flow.front) == STATUS_OK);
     ensure(consul_front_open(server.consul, flow.front, &error));
+    if (total == 0 && flow.seed % 8 >= 6)
+        flow.front->unread_bytes = flow.elsewhere = flow.front->config.unread_bytes_max / 4 * 3;
     flow.protocols[ETCD] = flow.front->clients;
     flow.protocols[REDIS] = redis_front_new(&flow.mem);
     flow.protocols[ZOOKEEPER] = zookeeper_front_new(&flow.mem, &zookeeper);
