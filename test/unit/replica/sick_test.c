@@ -380,11 +380,12 @@ static void run_large(struct scene *s, uint32_t via, uint32_t seconds)
     run(s, via, 1);
 }
 
+/* The disk is fast enough that even a wait for two syncs counts as a short stall. */
 static void a_leader_whose_disk_throttles_large_writes_is_replaced(void **state)
 {
     struct scene s = begin(16);
     (void)state;
-    sicken(&s, s.first, SICK_SLOW_DISK, 240 * MS);
+    sicken(&s, s.first, SICK_SLOW_DISK, 120 * MS);
     run(&s, s.next, 10);
     assert_int_equal(s.changes, 0);
     run_large(&s, s.next, 8);
