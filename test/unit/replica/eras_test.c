@@ -514,7 +514,7 @@ static void who_is_removed_while_it_is_away_learns_it_and_ends(void **state)
     settle(c);
     write_through(c, 1, 10);
     cluster_restart(c, 2);
-    cluster_run(c, 5 * SEC);
+    cluster_run(c, 1900 * MS); /* after 2 s, its peers would dismiss it without the entry */
     assert_true(cluster_left(c, 2));
     finish(c);
 }

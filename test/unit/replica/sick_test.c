@@ -134,7 +134,7 @@ static void a_leader_steps_down_although_bytes_arrive_from_a_peer_that_lost_it(v
     uint32_t follower = (s.first + 1) % 4;
     uint32_t throttled = (s.first + 2) % 4;
     (void)state;
-    sicken(&s, throttled, SICK_THROTTLED, 20000);
+    sicken(&s, throttled, SICK_THROTTLED, 4000);
     cluster_cut(s.c, s.first, throttled, true);
     cluster_cut(s.c, s.first, (s.first + 3) % 4, true);
     history_recheck(cluster_replica(s.c, throttled), (member_set)1 << s.first);

@@ -10,14 +10,19 @@
 
 #define MEMBERS 3
 
-/* Repeats the header of the first record on this disk, at every alignment. */
-static void fill_with_records(const struct sim_disk *disk, uint8_t *value, size_t size)
+/* Each segment has its own checksum seed, so this adds the first record header of every segment on
+ * the disk, at every alignment. */
+static void add_records(const struct sim_disk *disk, struct buffer *value)
 {
-    const struct disk_name *name = disk->names;
-    while (name->live == NULL || strstr(name->name, ".log") == NULL)
-        ensure(++name < disk->names + disk->names_count);
-    for (size_t at = 0; at + RECORD_HEADER_SIZE <= size; at += RECORD_HEADER_SIZE + 1)
-        file_read(name->live, DISK_PAGE, value + at, RECORD_HEADER_SIZE);
+    for (const struct disk_name *name = disk->names; name < disk->names + disk->names_count;
+         name++) {
+        if (name->live == NULL || strstr(name->name, ".log") == NULL)
+            continue;
+        uint8_t header[RECORD_HEADER_SIZE + 1] = {0};
+        file_read(name->live, DISK_PAGE, header, RECORD_HEADER_SIZE);
+        for (uint32_t i = 0; i < RECORD_ALIGNMENT; i++)
+            buffer_append(value, bytes_of(header, sizeof header));
+    }
 }
 
 /* The pending log write reaches the disk without its third sector. */
@@ -52,11 +57,14 @@ static void no_member_gives_up_its_log(void **state)
     cluster_put(c, 0);
     cluster_run(c, 3 * SECONDS);
 
-    uint8_t value[8 * DISK_SECTOR] = {0};
-    fill_with_records(&sim->members[0].disk, value, sizeof value);
+    uint8_t storage[32 * DISK_SECTOR];
+    struct buffer value = buffer_over(storage, sizeof storage);
+    for (uint32_t i = 0; i < 2 * MEMBERS; i++) /* twice, because the tear destroys some */
+        add_records(&sim->members[i % MEMBERS].disk, &value);
+    assert_false(value.failed);
     struct command put = {.kind = COMMAND_PUT};
     put.put.key = bytes_text("log");
-    put.put.value = bytes_of(value, sizeof value);
+    put.put.value = buffer_bytes(&value);
     struct request request = {.done = never_answered};
     for (uint32_t i = 0; i < MEMBERS; i++)
         cluster_hold_log(c, i, true);
