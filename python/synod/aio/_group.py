@@ -11,6 +11,7 @@ from .._arguments import Data
 from .._errors import ClosedError, CompactedError, Error, LostError, RefusedError, UnavailableError, log
 from .._results import KeyValue, read_events, read_grant
 from .._session import Call, Session, ignore
+from .._transaction import Compare, Put
 from .._waiting import Waiters
 from ._background import Background
 from ._cache import Mirror, Views
@@ -102,6 +103,17 @@ class Membership:
             self._waiters.wake()
             return True
 
+    async def _write_key(self, lease: int) -> bool:
+        """Returns whether it has the key. Only the first join takes it from another member."""
+        if not self._joined:
+            await self._db.put(self._key, self._value, lease=lease)
+            return True
+        put = Put(self._key, self._value, lease=lease)
+        for holder in (self._lease_id, None):  # in this order, because the previous lease can expire in between
+            if (await self._db.transaction(when=[Compare.lease(self._key, "==", holder)], then=[put])).succeeded:
+                return True
+        return False
+
     async def _enter(self) -> None:
         """The previous lease ends only after the key has moved to the new one, so that the others see no needless absence."""
         lease = self._session.start("lease", self._ttl)
@@ -112,12 +124,12 @@ class Membership:
                 if self._left:
                     return
                 self._next_lease = lease
-            await self._db.put(self._key, self._value, lease=grant.lease)
+            has_key = await self._write_key(grant.lease)
             lease.waiters.callbacks.add(self._waiters.wake)
             with self._session.lock:
                 self._watch()
                 unused, self._lease, self._next_lease = self._lease, lease, None
-                self._lease_id, self._replaced = grant.lease, False
+                self._lease_id, self._replaced = grant.lease, not has_key
         finally:
             if unused is not None:
                 unused.end()

@@ -1,5 +1,6 @@
 """Groups: joining, leaving, and joining again."""
 import asyncio
+import time
 
 import cluster
 import synod
@@ -64,10 +65,16 @@ def test(rig):
             rig.cluster.as_root("lease", "revoke", f"{first.lease:x}")
             cluster.wait_until("it joins again", lambda: member.present and (key := db.get("app/g/z")) and key.lease != first.lease)
             check.equal("after a lost lease, it is the last", list(group.view().members), ["a", "z"])
+            earlier = db.get("app/g/z")
             with group.join("z", "later") as later:
                 check("a later member of the same name replaces it", reaches(views, {"a": b"2", "z": b"later"}))
                 cluster.wait_until("the earlier one is no longer present", lambda: not member.present)
                 check("only the later one is present", later.present)
+                taken = db.get("app/g/z")
+                rig.cluster.as_root("lease", "revoke", f"{earlier.lease:x}")
+                time.sleep(6)  # the next renewal finds that the lease is gone
+                check.equal("a lost lease does not make it take its name back",
+                            (db.get("app/g/z"), member.present, later.present), (taken, False, True))
             check("and it returns when that one leaves", reaches(views, {"a": b"2", "z": b"1"}))
             cluster.wait_until("it is present again", lambda: member.present)
             db.put("app/g/z", "no lease")
