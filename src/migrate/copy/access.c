@@ -181,7 +181,7 @@ static void compare_user(struct copier *c, enum copy_kind kind, char *name)
         check_finding(c->import, level, "access_gained",
                       "the user %s would gain %s: unless that is intended, revoke it at the "
                       "target, with `synod user revoke-role` or `synod role revoke-permission`, or "
-                      "in cluster.yaml with `synod apply --prune`",
+                      "in cluster.yaml with `synod apply DIR --prune`",
                       user.text, what);
     buffer_release(&before.list);
     buffer_release(&after.list);

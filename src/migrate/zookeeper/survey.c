@@ -231,7 +231,8 @@ static void report_access(const struct survey *s)
         report(s, &s->restricted, risk, "authentication",
                "authentication is disabled, so clients of this cluster's etcd port can bypass the "
                "ACLs",
-               "block their access to that port, or enable authentication");
+               "enable authentication, or block that port and add --force if no other problem "
+               "remains");
 }
 
 static void report_all(const struct survey *s)

@@ -99,11 +99,11 @@ def write(run, name, files):
 
 def checks(run, check, target):
     whole = write(run, "whole", WHOLE)
-    for scheme, words in ((b"custom", "add --force"), (b"sasl", "JAAS")):
+    for scheme, words in ((b"custom", "custom scheme"), (b"sasl", "JAAS")):
         folder = write(run, scheme.decode(), START | {"log.100000003": log(create(LOST, 3, scheme=scheme))})
         said = tool(run, *target.importer, folder, "--replace", *(["--force"] if scheme == b"sasl" else []), fails=scheme == b"custom")
         said += "" if scheme == b"custom" else tool(run, *target.importer, folder, "--check")
-        check(f"an ACL with the scheme {scheme.decode()}", words in said and "/lost" in said, said)
+        check(f"an ACL with the scheme {scheme.decode()}", words in said and "/lost" in said and "warning: ACLs use" not in said, said)
     check("--check: another ACL", "/lost has a different ACL" in tool(run, *target.importer, whole, "--check", fails=True))
     tool(run, *target.importer, whole, "--replace")
     check("--check: an exact copy", "0 different" in tool(run, *target.importer, whole, "--check"))

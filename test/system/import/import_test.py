@@ -86,7 +86,7 @@ def live(run, check, source, theirs):
     command += ["--digest", "ann:secret"]
     ours = connect(target.address)
     said = tool(run, *command, "--once", fails=True)
-    check("refused: the etcd port would expose a node", "bypass the ACLs" in said and "add --force" in said, said)
+    check("refused: the etcd port would expose a node", "bypass the ACLs" in said and "anyway, add --force" in said, said)
     command += ["--force"]
     said = tool(run, *command, "--check")
     check("--check names what is not kept, and writes nothing", "containers" in said and not ours.exists("/top"), said)
@@ -204,7 +204,8 @@ def files(run, check, source, theirs):
     wanted, session = dump(theirs, "/top") | dump(theirs, "/zookeeper/quota"), theirs.client_id
     early = Synod(run, "too-early")
     early.cluster.start()
-    check("the files of a running ZooKeeper are refused", "still has" in tool(run, *early.importer, source.data, fails=True))
+    said = tool(run, *early.importer, source.data, fails=True)
+    check("the files of a running ZooKeeper are refused", "still has" in said and "warning: process" not in said, said)
     tool(run, *early.importer, source.data, "--force")
     early.cluster.stop()
     source.kill()
