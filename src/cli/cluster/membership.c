@@ -56,6 +56,9 @@ uint32_t membership_voters(const struct membership *list)
     return voters;
 }
 
+/* With more voters, the monitor tries too few sets of failures to know the exact number. */
+#define EXACT_VOTERS_MAX 13
+
 void membership_describe(const struct membership *list, const json_t *status, struct text *out)
 {
     uint32_t voters = membership_voters(list);
@@ -67,7 +70,8 @@ void membership_describe(const struct membership *list, const json_t *status, st
     text_print(out, "%" PRIu32 " member%s%s", voters, voters == 1 ? "" : "s",
                waits ? ", of which not all have started" : "");
     if (status != NULL)
-        text_print(out, ": the cluster tolerates %lld failure%s", spare, spare == 1 ? "" : "s");
+        text_print(out, ": the cluster tolerates %s%lld failure%s",
+                   voters > EXACT_VOTERS_MAX ? "at least " : "", spare, spare == 1 ? "" : "s");
     if (learners > 0)
         text_print(out, "; %" PRIu32 " non-voting learner%s", learners, learners == 1 ? "" : "s");
 }

@@ -82,6 +82,11 @@ static void it_is_said_how_many_may_fail(void **state)
     cluster.members[3].islearner = false;
     described_as(&cluster, 1,
                  "5 members, of which not all have started: the cluster tolerates 1 failure");
+    Etcdserverpb__Member *many[30];
+    for (size_t i = 0; i < COUNT_OF(many); i++)
+        many[i] = &cluster.members[0];
+    cluster.list = (struct membership){many, COUNT_OF(many)};
+    described_as(&cluster, 3, "30 members: the cluster tolerates at least 3 failures");
 }
 
 static void nobody_leaves_who_is_needed(void **state)
