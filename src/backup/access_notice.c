@@ -31,6 +31,9 @@ void access_notice(const struct database *database, struct mem *mem,
         add_names(&text, &users);
         text_add(&text, ".\nRevoke again any user, permission or Consul token that you revoked "
                         "after this file was written.\n");
+        if (database_users_changed(database))
+            text_add(&text, "etcd has changed the users or roles since Synod's backup, so all "
+                            "Consul tokens are dropped.\n");
         if (users.enabled)
             text_add(&text, "Consul tokens that are newer than the file are lost, so agents and "
                             "clients that use them will fail.\n"

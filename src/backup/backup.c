@@ -170,6 +170,8 @@ static void auth_pairs(struct backup *backup, struct pairs *pairs)
     store_be64(revision, users->revision);
     pairs_add(pairs, bytes_text("authEnabled"), bytes_of(users->enabled ? "\1" : "\0", 1));
     pairs_add(pairs, bytes_text("authRevision"), bytes_of(revision, sizeof revision));
+    if (users->users_count > 0)
+        pairs_add(pairs, bytes_text(DATABASE_AUTH_REVISION), bytes_of(revision, sizeof revision));
 }
 
 static void user_pairs(struct backup *backup, struct pairs *pairs)

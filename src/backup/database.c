@@ -401,6 +401,22 @@ static bool read_auth(const struct database *database, struct users *users)
     return good && !pairs.failed;
 }
 
+bool database_users_changed(const struct database *database)
+{
+    struct bolt_cursor pairs;
+    struct bytes key;
+    struct bytes value;
+    struct bytes current = BYTES_EMPTY;
+    bool found = !is_legacy(database) && bolt_bucket(&database->file, "auth", &pairs);
+    while (found && bolt_next(&pairs, &key, &value)) {
+        if (bytes_is(key, "authRevision"))
+            current = value;
+        if (bytes_is(key, DATABASE_AUTH_REVISION)) /* sorts after the other */
+            return !bytes_equal(value, current);
+    }
+    return false;
+}
+
 enum status database_users(const struct database *database, struct users *users, struct text *error)
 {
     if (is_legacy(database))

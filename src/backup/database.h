@@ -14,6 +14,8 @@
 /* The field of each member's record that has the cluster's lineage, in hexadecimal. etcd's restore
  * drops these records, so the new cluster's backups do not inherit it. */
 #define DATABASE_LINEAGE "synodLineage"
+/* A copy of `authRevision` in the bucket `auth`, which etcd preserves but does not update. */
+#define DATABASE_AUTH_REVISION "synodAuthRevision"
 
 struct database {
     struct bolt_file file;
@@ -64,6 +66,9 @@ enum status database_restore(const struct database *database, const struct datab
  * nothing yet. */
 enum status database_extras(const struct database *database, struct machine *machine,
                             struct text *error) MUST_CHECK;
+/* Whether etcd has changed users or roles since Synod wrote its own data. That data may then have
+ * Consul tokens of a deleted user. */
+bool database_users_changed(const struct database *database);
 /* Loads users and roles into an empty `users`. */
 enum status database_users(const struct database *database, struct users *users,
                            struct text *error) MUST_CHECK;

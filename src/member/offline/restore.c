@@ -8,7 +8,7 @@
 #include "compress/compress.h"
 #include "journal/journal.h"
 #include "member/offline/target.h"
-#include "service/consul/read.h"
+#include "service/consul/tokens.h"
 #include "service/kv/command.h"
 #include "service/stream/read.h"
 #include "service/znode/read.h"
@@ -81,6 +81,8 @@ static struct machine *machine_of(const struct database *database,
         good = fail(error, "users and roles", "there are too many");
     users_release(&users);
     if (good) {
+        if (database_users_changed(database))
+            consul_remove_tokens(machine);
         leases_adopt_checkpoints(machine);
         if (!change->keep_revisions)
             machine_await_raise(machine);

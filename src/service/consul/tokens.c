@@ -117,12 +117,25 @@ void tokens_remove_user(struct machine *machine, struct bytes user)
     mutation_end(&m);
 }
 
+static void remove_all(struct mutation *m)
+{
+    struct consul_token token;
+    while (consul_token_after(m->machine, BYTES_EMPTY, BYTES_EMPTY, &token))
+        token_remove(m, &token);
+}
+
+void consul_remove_tokens(struct machine *machine)
+{
+    struct mutation m = mutation_begin(machine);
+    remove_all(&m);
+    mutation_end(&m);
+}
+
 void consul_replace_tokens(struct machine *machine, const struct machine *other)
 {
     struct mutation m = mutation_begin(machine);
     struct consul_token token;
-    while (consul_token_after(machine, BYTES_EMPTY, BYTES_EMPTY, &token))
-        token_remove(&m, &token);
+    remove_all(&m);
     for (struct consul_cursor cursor = consul_tokens(other); consul_tokens_next(&cursor, &token);)
         token_put(&m, token);
     mutation_end(&m);
