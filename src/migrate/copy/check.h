@@ -41,6 +41,8 @@ void check_report(struct import *import);
  * must not be overestimated. With --replace, the used space may be freed, so it only warns. */
 void check_fits(struct import *import, uint64_t data_bytes, uint64_t largest_request_bytes,
                 struct bytes name_of_largest);
+/* Warns of each full disk in a response of rpc_health, which may be NULL. */
+void check_disks(struct import *import, const ProtobufCMessage *health, const char *cluster);
 /* The unused part of the quota, in bytes. */
 uint64_t check_free_space(struct import *import);
 /* What a finding calls the target. A split's --endpoints name its source. */

@@ -55,8 +55,7 @@ struct space {
     uint64_t quota;     /* 0: none, or unknown */
     uint64_t own_quota; /* of the member in use */
     uint64_t used;
-    bool alarm;                 /* NOSPACE */
-    struct check_name low_disk; /* a member whose disk is full or nearly so; empty: none */
+    bool alarm; /* NOSPACE */
 };
 
 /* The smallest quota counts, because any member can raise the alarm for the whole cluster. */
@@ -71,10 +70,7 @@ static struct space target_space(struct import *import)
     json_t *document = status_parse(ask(import, &rpc_health));
     const json_t *member;
     for (size_t i = 0; (member = status_member_at(document, i)) != NULL; i++) {
-        const json_t *report = json_object_get(member, "report");
-        json_int_t quota = field_number(report, "quota_bytes");
-        if (field_number(report, "disk_low") != 0 || field_number(report, "disk_full") != 0)
-            space.low_disk = check_name(bytes_text(field_text(member, "name")));
+        json_int_t quota = field_number(json_object_get(member, "report"), "quota_bytes");
         if (quota > 0)
             space.quota = min_u64(space.quota, (uint64_t)quota);
     }
@@ -102,6 +98,20 @@ static enum finding_level misfit(const struct import *import)
     return import->check.split ? FINDING_HAZARD : FINDING_PROBLEM;
 }
 
+void check_disks(struct import *import, const ProtobufCMessage *health, const char *cluster)
+{
+    json_t *document = status_parse(health);
+    const json_t *member;
+    for (size_t i = 0; (member = status_member_at(document, i)) != NULL; i++) {
+        const json_t *report = json_object_get(member, "report");
+        if (field_number(report, "disk_low") != 0 || field_number(report, "disk_full") != 0)
+            check_finding(import, FINDING_WARNING, "disk",
+                          "the disk of %s's member %s is full, or nearly: free space there",
+                          cluster, check_name(bytes_text(field_text(member, "name"))).text);
+    }
+    json_decref(document);
+}
+
 static void check_quota(struct import *import, uint64_t bytes)
 {
     struct space space = target_space(import);
@@ -112,10 +122,7 @@ static void check_quota(struct import *import, uint64_t bytes)
                       "%s refuses writes because of a NOSPACE alarm: once its quota has space, run "
                       "`synod alarm disarm` there",
                       check_target_name(import));
-    if (space.low_disk.text[0] != '\0')
-        check_finding(import, FINDING_WARNING, "disk",
-                      "the disk of %s's member %s is full, or nearly: free space there",
-                      check_target_name(import), space.low_disk.text);
+    check_disks(import, ask(import, &rpc_health), check_target_name(import));
     uint64_t quota = space.quota;
     uint64_t total = space.used + bytes;
     uint32_t quarters = import->source->quota_quarters;

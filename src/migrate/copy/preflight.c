@@ -62,7 +62,8 @@ static void measure(struct copier *c, int64_t after, bool compressed, struct siz
     free(slots);
 }
 
-/* A move also copies the history, whose size only the source's status tells. */
+/* A move also copies the history, whose size only the source's status tells. A compaction would
+ * make it fit too, but cancels the quiet watches that the move is meant to keep. */
 static void check_history(struct copier *c, uint64_t space)
 {
     Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
@@ -71,7 +72,7 @@ static void check_history(struct copier *c, uint64_t space)
     if (status != NULL && status->dbsizeinuse > 0 && (uint64_t)status->dbsizeinuse > space)
         check_finding(c->import, FINDING_WARNING, "quota",
                       "with its history the source uses %s, and %s of %s's quota is free%s: "
-                      "compact the source, or raise --quota-backend-bytes on all members",
+                      "raise --quota-backend-bytes on all members",
                       format_size((uint64_t)status->dbsizeinuse).text, format_size(space).text,
                       check_target_name(c->import),
                       c->import->check.split ? ", so the prefix's history may not fit" : "");

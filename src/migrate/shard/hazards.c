@@ -161,6 +161,16 @@ static void check_limits(struct mover *m)
     }
 }
 
+/* --- Disks ------------------------------------------------------------------------------------ */
+
+/* A split also writes at the source. */
+static void check_source_disks(struct mover *m)
+{
+    Etcdserverpb__StatusRequest empty = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    if (mover_good(m) && session_try(m->source, &rpc_health, &empty.base) == EXIT_CODE_OK)
+        check_disks(&m->import, session_response(m->source), "the source");
+}
+
 /* --- Asking ----------------------------------------------------------------------------------- */
 
 static void announce(struct mover *m)
@@ -191,6 +201,7 @@ void mover_check_hazards(struct mover *m, int64_t revision)
     check_credentials(m);
     check_endpoints(m);
     check_limits(m);
+    check_source_disks(m);
     m->import.reported_ns = uv_hrtime(); /* progress is shown only if the keys take long to read */
     preflight_sizes(&m->copier, revision);
     announce(m);

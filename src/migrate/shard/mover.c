@@ -14,7 +14,9 @@
 #define BACKOFF_MS 50U
 #define BACKOFF_MS_MAX 2000U
 #define AWAY_PAUSE_MS 500U
-#define TIMEOUT_ADVICE "If the link is slow or the values are large, raise --timeout.\n"
+#define TIMEOUT_ADVICE                                                                             \
+    "Check both clusters with `synod status`. If the link is slow or the values are large, raise " \
+    "--timeout.\n"
 
 const struct rpc_method rpc_shard_locate = SHARD_RPC("Locate", synod__v1__shard_response, NULL);
 const struct rpc_method rpc_shard_list = SHARD_RPC("List", synod__v1__shard_response, NULL);

@@ -1,11 +1,14 @@
 #!/usr/bin/python3
 """A split that fails prints only advice that works."""
 import os
+import pathlib
 import shutil
+import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
+import cluster
 import shards
 from apply_site import says
 from backups import restore
@@ -53,13 +56,37 @@ def slow_link(run, check):
     target.proxy.slow("clients", "m1", rate=200_000)
     far = target.members[0].far_endpoint
     status, text = shard(run, "split", source, far, "--timeout=2s")
-    says(check, "a value needs longer than the timeout", (status, text.splitlines()[-1]), 5, "raise --timeout")
+    says(check, "a value needs longer than the timeout", (status, text.splitlines()[-1]), 5, "raise --timeout", "synod status")
     check("a retry names the remedy too", any("trying again" in line and "--timeout" in line for line in text.splitlines()), text)
     says(check, "a longer timeout works", shard(run, "split", source, far, "--timeout=60s"), 0)
     check("the value has arrived", get(target.members[0].api, KEY) == value)
 
 
-PARTS = {part.__name__: part for part in (overtaken, two_owners, slow_link)}
+def long_history(run, check):
+    source, target = start(run), start(run, extra=["--quota-backend-bytes", "2000000"])
+    for _ in range(40):
+        put(source.members[0].api, KEY, os.urandom(100_000))
+    status, text = shard(run, "split", source, target, "--check")
+    says(check, "a history that may not fit needs a larger quota", (status, text), 0, "with its history", "--quota-backend-bytes")
+    check("it advises no compaction, which would cancel watches", "compact" not in text, text)
+
+
+def full_source(run, check):
+    source = run.cluster(1, name="full-source")
+    member = source.members[0]
+    os.mkdir(member.data)
+    mounted = ["unshare", "-rm", "sh", "-c", 'mount -n -t tmpfs -o size=128m,mode=700 none "$0" && exec "$@"', member.data]
+    if subprocess.run([*mounted, "true"], check=False).returncode != 0:
+        cluster.skip_part("a nearly full disk needs a mount namespace")
+        return
+    source.server = [*mounted, *run.server]
+    source.start()
+    pathlib.Path(f"/proc/{member.process.pid}/root{member.data}/filler").write_bytes(bytes(70 << 20))
+    cluster.wait_until("the status shows it", lambda: "low disk" in cluster.http_get(f"{member.client_url}/status.json", 60)[1])
+    says(check, "the check names the source's disk", shard(run, "split", source, start(run), "--check"), 0, "the disk of the source's")
+
+
+PARTS = {part.__name__: part for part in (overtaken, two_owners, slow_link, long_history, full_source)}
 
 if __name__ == "__main__":
     shards.main(PARTS, shards.parser(__doc__, PARTS).parse_args())
