@@ -32,8 +32,10 @@ void access_notice(const struct database *database, struct mem *mem,
         text_add(&text, ".\nRevoke again any user, permission or Consul token that you revoked "
                         "after this file was written.\n");
         if (database_users_changed(database))
-            text_add(&text, "etcd has changed the users or roles since Synod's backup, so all "
-                            "Consul tokens are dropped.\n");
+            text_add(
+                &text,
+                "Users, roles or authentication have changed in etcd since Synod's backup, so any "
+                "Consul tokens are dropped.\n");
         if (users.enabled)
             text_add(&text, "Consul tokens that are newer than the file are lost, so agents and "
                             "clients that use them will fail.\n"

@@ -66,8 +66,8 @@ enum status database_restore(const struct database *database, const struct datab
  * nothing yet. */
 enum status database_extras(const struct database *database, struct machine *machine,
                             struct text *error) MUST_CHECK;
-/* Whether etcd has changed users or roles since Synod wrote its own data. That data may then have
- * Consul tokens of a deleted user. */
+/* Whether etcd has raised the auth revision since Synod wrote its own data. That data may then have
+ * Consul tokens of a deleted user. False for a backup from before 0.8, which cannot tell. */
 bool database_users_changed(const struct database *database);
 /* Loads users and roles into an empty `users`. */
 enum status database_users(const struct database *database, struct users *users,
