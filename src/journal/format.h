@@ -127,6 +127,7 @@ struct scan {
     uint64_t lsn_next;
     uint32_t chain;
     bool started;              /* a record was seen */
+    bool overtaken;            /* a record after skip.from came before it */
     uint32_t skipped_in_batch; /* records of the first batch that come before skip.from */
 
     /* The end of the log as known so far. */

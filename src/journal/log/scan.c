@@ -265,16 +265,19 @@ static bool skipping(const struct scan *scan)
     return scan->skip.from.lsn != 0 && !scan->started;
 }
 
-/* Begins the scan at the first needed record, if this segment has it. Whatever only resembles that
- * record is not continued by the later ones, so the log is then refused. */
+/* Begins the scan at the first needed record, if this segment has it. A misdirected write can leave
+ * a copy of that record elsewhere. If the copy is too early, the later records do not continue it.
+ * If it is too late, one of them comes first. In both cases the log is refused. */
 static bool skip_to_needed(struct scan *scan, struct bytes image, uint32_t seed,
                            uint64_t *ret_offset)
 {
     struct record_header header;
     for (uint64_t at = SEGMENT_RECORDS_AT; at + RECORD_HEADER_SIZE <= image.size;
          at += RECORD_ALIGNMENT) {
-        if (!record_header_decode(image.data + at, seed, &header) ||
-            header.lsn != scan->skip.from.lsn)
+        if (!record_header_decode(image.data + at, seed, &header))
+            continue;
+        scan->overtaken |= header.lsn > scan->skip.from.lsn;
+        if (scan->overtaken || header.lsn != scan->skip.from.lsn)
             continue;
         scan->started = true;
         scan->lsn_next = header.lsn;

@@ -199,6 +199,24 @@ static void damage_is_skipped_exactly_before_the_first_needed_record(void **stat
     }
 }
 
+/* A copy behind the end of the log is followed only by zeros, so it looks like the whole log. */
+static void a_misdirected_write_does_not_replace_the_later_records(void **state)
+{
+    (void)state;
+    for (uint64_t needed = 5; needed <= SECTORS + 5; needed += SECTORS) {
+        for (uint64_t target = needed - 4; target < needed - 4 + SECTORS; target++) {
+            begin();
+            write_slots(1, needed + 3);
+            publish(needed - 1);
+            memmove(sector(target, SECTOR_SIZE), sector(needed, SECTOR_SIZE), SECTOR_SIZE);
+            if (target != needed)
+                memset(sector(needed, SECTOR_SIZE), 0, SECTOR_SIZE);
+            assert_int_equal(restart(needed - 1), target == needed ? STATUS_OK : STATUS_CORRUPT);
+            fake_release(&disk);
+        }
+    }
+}
+
 static void an_early_record_above_the_snapshot_is_needed(void **state)
 {
     (void)state;
@@ -318,6 +336,7 @@ int main(void)
         cmocka_unit_test(an_empty_or_sealed_log_is_not_sealed),
         cmocka_unit_test(a_seal_does_not_wait_for_a_full_disk),
         cmocka_unit_test(damage_is_skipped_exactly_before_the_first_needed_record),
+        cmocka_unit_test(a_misdirected_write_does_not_replace_the_later_records),
         cmocka_unit_test(an_early_record_above_the_snapshot_is_needed),
         cmocka_unit_test(restated_records_are_needed),
         cmocka_unit_test(an_older_snapshot_has_its_own_checkpoint),
