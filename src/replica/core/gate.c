@@ -27,7 +27,8 @@ bool replica_check_entry(struct replica *r, const struct blob *entry)
 }
 
 /* The reported LSN stops at the engine's last record. Peers record that LSN, so reporting those
- * records too would make members report to each other forever. */
+ * records too would make members report to each other forever. It is never that of a seal, whose
+ * loss is harmless. */
 static void transmit(struct replica *r, uint16_t to, struct message *message, struct blob *payload)
 {
     uint8_t raw[MESSAGE_HEADER_MAX + ENGINE_HEADER_MAX];
@@ -37,7 +38,7 @@ static void transmit(struct replica *r, uint16_t to, struct message *message, st
     if (index >= 0 && (r->withheld >> index & 1) != 0)
         return;
     message->incarnation = r->incarnation;
-    message->log = min_u64(r->claimed, journal_durable(r->journal));
+    message->log = min_u64(r->claimed, journal_high_water(r->journal));
     r->world->ops->send(r->world, to, message_encode(message, raw, sizeof raw), payload);
 }
 

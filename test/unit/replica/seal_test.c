@@ -3,6 +3,7 @@
 #include "test.h"
 
 #include "replica/internal.h"
+#include "replica/recovery/recovery.h"
 #include "sim/internal.h"
 
 static struct journal *log_of(struct cluster *c, uint32_t member)
@@ -81,6 +82,24 @@ static void no_message_waits_for_a_seal(void **state)
     cluster_free(c);
 }
 
+/* The leader sends an entry while its own record of it is pending behind the seal. */
+static void no_peer_remembers_a_seal(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(1, 3);
+    put_some(c, 1);
+    expect_one_seal(c, 3);
+    uint32_t leader = (uint32_t)cluster_run_until_leader(c, SECOND);
+    struct replica *r = cluster_replica(c, leader);
+    cluster_hold_log(c, leader, true);
+    cluster_put(c, leader);
+    cluster_run(c, SECOND / 4);
+    assert_true(r->claimed > journal_durable(r->journal));
+    uint64_t remembered = metadata_of(cluster_replica(c, (leader + 1) % 3), r->self).log;
+    assert_in_range(remembered, 1, journal_high_water(r->journal));
+    cluster_free(c);
+}
+
 static void a_stop_seals_the_log_and_ends_on_a_full_disk(void **state)
 {
     (void)state;
@@ -150,6 +169,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_idle_member_seals_its_log_once),
         cmocka_unit_test(no_message_waits_for_a_seal),
+        cmocka_unit_test(no_peer_remembers_a_seal),
         cmocka_unit_test(a_stop_seals_the_log_and_ends_on_a_full_disk),
         cmocka_unit_test(harmless_damage_on_all_members_costs_no_vote),
         cmocka_unit_test(a_snapshot_without_a_checkpoint_gets_one_after_a_restart),
