@@ -20,7 +20,7 @@
 struct service_time {
     uint64_t stops_ns;    /* without further evidence, the clock stops then */
     uint64_t stopped_ns;  /* the total of all stops that have ended */
-    uint64_t check_ns;    /* while it runs, evidence is not looked for before */
+    uint64_t check_ns;    /* unless a stop is near, evidence is not looked for before */
     uint64_t served_ns;   /* the last evidence */
     uint64_t progress_ns; /* when a slot was last applied, or none waited */
     uint64_t slot;        /* applied by then */
@@ -77,7 +77,8 @@ static uint64_t last_served(struct replica *r, uint64_t now)
 void service_time_tick(struct replica *r, uint64_t now)
 {
     struct service_time *t = r->service_time;
-    if (now < t->stops_ns && !time_for(&t->check_ns, now, r->config.heartbeat_ns / 8))
+    if (now + grace(r) / 2 < t->stops_ns &&
+        !time_for(&t->check_ns, now, r->config.heartbeat_ns / 8))
         return;
     uint64_t served = last_served(r, now);
     if (served <= t->served_ns || served + grace(r) <= now)

@@ -1,5 +1,6 @@
 /* Time counts against the holder of a lease or a timer only while it could have renewed, and a
  * cluster that is merely slow still ends a dead one. */
+#include "replica/clock/clock.h"
 #include "replica/loop/loop.h"
 #include "replica/support_cluster.h"
 #include "sim/internal.h"
@@ -165,6 +166,25 @@ static void a_slow_cluster_still_ends_a_dead_holder(void **state)
     assert_in_range(lifetime_with_commits(10, 4 * SECONDS), 10 * SECONDS, 100 * SECONDS);
 }
 
+static void evidence_just_before_the_stop_keeps_the_clock_running(void **state)
+{
+    (void)state;
+    struct cluster *c = cluster_new(1, 1);
+    cluster_run(c, 3 * SECONDS);
+    struct replica *r = cluster_replica(c, 0);
+    uint64_t ahead = r->config.heartbeat_ns + r->config.election_ns / 2;
+    uint64_t stop = replica_now(r) + ahead;
+    uint64_t beyond = replica_service_time(r) + ahead + MS;
+    service_time_tick(r, replica_now(r) + r->config.heartbeat_ns);
+    r->rival = RIVAL_LISTED; /* no evidence */
+    service_time_tick(r, stop - 2);
+    r->rival = RIVAL_NONE;
+    assert_int_equal(replica_service_wake(r, beyond), TIME_NEVER);
+    service_time_tick(r, stop - 1);
+    assert_int_equal(replica_service_wake(r, beyond), stop + MS);
+    cluster_free(c);
+}
+
 int main(void)
 {
     int failed = 0;
@@ -173,6 +193,7 @@ int main(void)
         cmocka_unit_test(an_outage_counts_for_half_an_election_timeout),
         cmocka_unit_test(a_leader_with_a_full_disk_stops_its_clock),
         cmocka_unit_test(a_slow_cluster_still_ends_a_dead_holder),
+        cmocka_unit_test(evidence_just_before_the_stop_keeps_the_clock_running),
     };
     for (uint32_t i = 0; engines_all[i] != NULL; i++) {
         cluster_use_engine(engines_all[i]);
