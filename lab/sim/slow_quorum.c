@@ -5,6 +5,7 @@
  */
 #include "journal/log/log.h"
 #include "replica/internal.h"
+#include "replica/membership/membership.h"
 #include "sim/internal.h"
 
 #define LENGTH_SYNCS 30
@@ -59,8 +60,10 @@ bool slow_quorum_begin(struct sim *sim, struct sim_member *leader)
         if (((machines_voting(sim) & ~left) >> i & 1) != 0)
             member_die(&sim->members[i], DEATH_KILL);
     }
-    /* Without a hint, it may notice its disk before the deaths. A rank may move the leadership. */
-    if ((left >> leader->index & 1) != 0 && sim->options.hints && sim->options.ranks == 0)
+    /* Without a hint, it may notice its disk before the deaths. A rank, or a client's pending
+     * request for a transfer, may move the leadership. */
+    if ((left >> leader->index & 1) != 0 && sim->options.hints && sim->options.ranks == 0 &&
+        handover_wake(leader->replica) == TIME_NEVER)
         q->leader = leader;
     return true;
 }
