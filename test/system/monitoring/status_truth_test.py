@@ -14,6 +14,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import cluster
+import disks
 import etcd_api as api
 import production
 import s3_mock
@@ -82,15 +83,8 @@ def readiness(run, check):
 def low_disk(run, _):
     made = run.cluster(size=1, name="disk")
     member = made.members[0]
-    os.mkdir(member.data)
-    mounted = ["unshare", "-rm", "sh", "-c", 'mount -n -t tmpfs -o size=128m,mode=700 none "$0" && exec "$@"', member.data]
-    if subprocess.run([*mounted, "true"], check=False).returncode != 0:
-        cluster.skip_part("a nearly full disk needs a mount namespace")
+    if not (filler := disks.start_nearly_full(made)):
         return
-    made.server = [*mounted, *run.server]
-    made.start()
-    filler = pathlib.Path(f"/proc/{member.process.pid}/root{member.data}/filler")
-    filler.write_bytes(bytes(70 << 20))
     await_warning(member, "low disk")
     filler.unlink()
     await_warning(member, "low disk", False)

@@ -1,14 +1,13 @@
 #!/usr/bin/python3
 """A split that fails prints only advice that works."""
 import os
-import pathlib
 import shutil
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
+import disks
 import shards
 from apply_site import says
 from backups import restore
@@ -74,14 +73,8 @@ def long_history(run, check):
 def full_source(run, check):
     source = run.cluster(1, name="full-source")
     member = source.members[0]
-    os.mkdir(member.data)
-    mounted = ["unshare", "-rm", "sh", "-c", 'mount -n -t tmpfs -o size=128m,mode=700 none "$0" && exec "$@"', member.data]
-    if subprocess.run([*mounted, "true"], check=False).returncode != 0:
-        cluster.skip_part("a nearly full disk needs a mount namespace")
+    if not disks.start_nearly_full(source):
         return
-    source.server = [*mounted, *run.server]
-    source.start()
-    pathlib.Path(f"/proc/{member.process.pid}/root{member.data}/filler").write_bytes(bytes(70 << 20))
     cluster.wait_until("the status shows it", lambda: "low disk" in cluster.http_get(f"{member.client_url}/status.json", 60)[1])
     says(check, "the check names the source's disk", shard(run, "split", source, start(run), "--check"), 0, "the disk of the source's")
 
