@@ -97,7 +97,7 @@ static bool scan_from(struct survey *s, struct checkpoint from)
     enum status status = STATUS_OK;
     scan_init(&s->scan, s, on_record, &error);
     s->scan.any_identity = true;
-    s->scan.skip.from = from;
+    s->scan.skip = (struct scan_skip){.from = from, .checkpoint_segment = UINT64_MAX};
     s->lsn_above = 0;
     for (uint64_t n = 0; status == STATUS_OK && (n = next_file(s, LOG_SUFFIX, n)) != 0;) {
         struct blob *image = read_file(s, find_file(s, LOG_DIRECTORY, n, LOG_SUFFIX));

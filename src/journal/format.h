@@ -86,6 +86,8 @@ struct scan_skip {
     struct checkpoint from; /* the scan begins at this record; lsn 0: at the start of the log */
     uint64_t segment;       /* of the first damage */
     uint64_t offset;
+    uint64_t checkpoint_segment; /* of the checkpoint that names `from`, which comes after it */
+    uint64_t checkpoint_offset;
 };
 
 /* The scanner is given the segments of a log in order, and decides where the log ends and why.
@@ -127,7 +129,6 @@ struct scan {
     uint64_t lsn_next;
     uint32_t chain;
     bool started;              /* a record was seen */
-    bool overtaken;            /* a record after skip.from came before it */
     uint32_t skipped_in_batch; /* records of the first batch that come before skip.from */
 
     /* The end of the log as known so far. */

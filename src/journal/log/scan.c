@@ -266,18 +266,19 @@ static bool skipping(const struct scan *scan)
 }
 
 /* Begins the scan at the first needed record, if this segment has it. A misdirected write can leave
- * a copy of that record elsewhere. If the copy is too early, the later records do not continue it.
- * If it is too late, one of them comes first. In both cases the log is refused. */
+ * a copy of that record elsewhere. A copy before the checkpoint is not continued by the later
+ * records, so the log is refused. One behind it may be followed only by zeros, so the search ends
+ * at the checkpoint. */
 static bool skip_to_needed(struct scan *scan, struct bytes image, uint32_t seed,
                            uint64_t *ret_offset)
 {
     struct record_header header;
-    for (uint64_t at = SEGMENT_RECORDS_AT; at + RECORD_HEADER_SIZE <= image.size;
-         at += RECORD_ALIGNMENT) {
-        if (!record_header_decode(image.data + at, seed, &header))
-            continue;
-        scan->overtaken |= header.lsn > scan->skip.from.lsn;
-        if (scan->overtaken || header.lsn != scan->skip.from.lsn)
+    uint64_t end = scan->number < scan->skip.checkpoint_segment ? image.size : 0;
+    if (scan->number == scan->skip.checkpoint_segment)
+        end = min_u64(scan->skip.checkpoint_offset, image.size);
+    for (uint64_t at = SEGMENT_RECORDS_AT; at + RECORD_HEADER_SIZE <= end; at += RECORD_ALIGNMENT) {
+        if (!record_header_decode(image.data + at, seed, &header) ||
+            header.lsn != scan->skip.from.lsn)
             continue;
         scan->started = true;
         scan->lsn_next = header.lsn;
@@ -408,7 +409,8 @@ void scan_find_skip(const struct scan *failed, struct bytes image, uint64_t snap
         struct checkpoint checkpoint = checkpoint_decode(&found.header, head);
         if (checkpoint.slot <= snapshot_slot && checkpoint.lsn >= failed->lsn_next &&
             checkpoint.lsn > skip->from.lsn)
-            *skip = (struct scan_skip){checkpoint, failed->bad_segment, failed->bad_offset};
+            *skip = (struct scan_skip){checkpoint, failed->bad_segment, failed->bad_offset,
+                                       segment.number, at};
     }
 }
 

@@ -27,8 +27,8 @@ bool replica_check_entry(struct replica *r, const struct blob *entry)
 }
 
 /* The reported LSN stops at the engine's last record. Peers record that LSN, so reporting those
- * records too would make members report to each other forever. It is never that of a seal, whose
- * loss is harmless. */
+ * records too would make members report to each other forever. It never includes a seal at the end
+ * of the log, whose loss is harmless. */
 static void transmit(struct replica *r, uint16_t to, struct message *message, struct blob *payload)
 {
     uint8_t raw[MESSAGE_HEADER_MAX + ENGINE_HEADER_MAX];

@@ -328,6 +328,26 @@ static void a_value_cannot_pass_for_a_checkpoint(void **state)
     fake_release(&disk);
 }
 
+static void a_value_with_a_later_record_does_not_prevent_a_skip(void **state)
+{
+    (void)state;
+    uint8_t value[RECORD_HEADER_SIZE];
+    struct segment_header segment;
+    begin();
+    write_slots(1, 3);
+    assert_int_equal(segment_header_decode(bytes_of(at(1, 0), SECTOR_SIZE), &segment), STATUS_OK);
+    record_header_encode(&(struct record_header){.length = sizeof value, .lsn = 1000000},
+                         segment.seed, value);
+    journal_append(journal, &(struct journal_record){.header = bytes_of(value, sizeof value)});
+    finish();
+    write_slots(4, 6);
+    publish(5);
+    sector(2, SECTOR_SIZE)[0] ^= 1;
+    assert_int_equal(restart(5), STATUS_OK);
+    assert_int_equal(replayed_first, 7);
+    fake_release(&disk);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -343,6 +363,7 @@ int main(void)
         cmocka_unit_test(skipped_segments_are_trimmed_under_a_floor),
         cmocka_unit_test(only_an_unused_last_segment_may_lose_its_header),
         cmocka_unit_test(a_value_cannot_pass_for_a_checkpoint),
+        cmocka_unit_test(a_value_with_a_later_record_does_not_prevent_a_skip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
