@@ -202,6 +202,11 @@ bool data_dir_check(struct local_member *m)
         log_field_u64(&fields, "revision", (uint64_t)m->imported.revision);
         log_field_u64(&fields, "keys", m->imported.keys);
         member_log(m, LOG_INFO, "imported the snapshot that etcdutl restored", line);
+        if (m->imported.tokens_dropped)
+            member_log(m, LOG_WARN,
+                       "dropped all Consul tokens, because users, roles or authentication have "
+                       "changed in etcd: add new ones with `synod user token add`",
+                       "");
     }
     if (stat(m->config.directory, &found) != 0)
         return true;

@@ -27,6 +27,7 @@ struct restored {
     uint64_t consul_instances; /* of services */
     uint64_t consul_sessions;
     uint64_t consul_tokens;
+    bool tokens_dropped; /* see database_users_changed */
     bool compressed;
     bool has_root;
     char referrals[SHARD_REFERRALS_SIZE]; /* see shard_referrals */

@@ -81,7 +81,8 @@ static struct machine *machine_of(const struct database *database,
         good = fail(error, "users and roles", "there are too many");
     users_release(&users);
     if (good) {
-        if (database_users_changed(database))
+        bool drops = consul_totals(machine).tokens > 0 && database_users_changed(database);
+        if (drops)
             consul_remove_tokens(machine);
         leases_adopt_checkpoints(machine);
         if (!change->keep_revisions)
@@ -99,6 +100,7 @@ static struct machine *machine_of(const struct database *database,
                                        .consul_instances = consul.instances,
                                        .consul_sessions = consul.sessions,
                                        .consul_tokens = consul.tokens,
+                                       .tokens_dropped = drops,
                                        .compressed = store_compression_enabled(store),
                                        .has_root = has_root};
         shard_referrals(machine, ret_found->referrals);

@@ -10,6 +10,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 from backups import etcdctl, restore, to_etcd, tool
+from member_process import logged
 
 
 def synod(member, *words):
@@ -46,6 +47,13 @@ def test(run):
     check("the keys are restored", "written in etcd" in value, value)
     said = tool(run, run.binary, "snapshot", "restore", "other-users.db", "--data-dir", "again")
     check("the restore says so", "Consul tokens are dropped" in said, said)
+
+    made = run.cluster(1, name="in-place")
+    member = made.members[0]
+    tool(run, cluster.DEBIAN_ETCDCTL, "snapshot", "restore", "other-users.db", "--name", member.name, "--data-dir", member.data,
+         "--initial-cluster", f"{member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url)
+    made.start()
+    check.equal("so does a member that starts on etcd's restore", logged(member, "dropped all Consul tokens"), 1)
     check.finish()
 
 
