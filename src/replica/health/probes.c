@@ -67,8 +67,9 @@ struct probes {
     uint64_t next_ns;
     uint64_t cpu_ns; /* used until the last round */
     uint64_t busy_until;
-    uint64_t leader_bytes; /* exchanged with the leader, per round */
-    uint64_t trial_ns;     /* when the last one was sent; 0: never */
+    uint64_t leader_bytes;    /* exchanged with the leader, per round */
+    uint64_t trial_ns;        /* when the last one was sent; 0: never */
+    uint64_t trial_period_ns; /* the period then, by which its result expires */
     /* A bit for each of the last rounds: it began late, and load was not the reason. */
     uint16_t late;
     bool starved;
@@ -311,11 +312,12 @@ static struct blob *encode_trial(struct replica *r, const struct probe *own)
 {
     struct probes *p = r->probes;
     uint64_t period = health_period(r);
-    uint64_t pause =
-        TRIAL_PAUSE * period * (probes_fast(r, (uint32_t)members_index(r, r->self)) ? 1 : 4);
+    uint64_t pause = TRIAL_PAUSE * min_u64(period, p->trial_period_ns) *
+                     (probes_fast(r, (uint32_t)members_index(r, r->self)) ? 1 : 4);
     if (p->trial_ns != 0 && p->round_ns - p->trial_ns < pause)
         return NULL;
     p->trial_ns = p->round_ns;
+    p->trial_period_ns = period;
     uint64_t size = min_u64(max_u64(p->leader_bytes / 2, TRIAL_BYTES_MIN), TRIAL_BYTES_MAX);
     uint64_t demanded = 4 * max_u64(p->leader_bytes, 2 * TRIAL_BYTES_MIN); /* per round */
     return encode(r, own, period / PROBES_PER_PERIOD / 1000 * size / demanded * 1000 + 1, size);
