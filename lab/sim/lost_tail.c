@@ -15,6 +15,16 @@ static struct disk_file *segment_file(struct sim_member *m, uint64_t number)
     return disk_find(&m->disk, name);
 }
 
+/* A power cut can bring trimmed segments back, so a cut of the others may spare their records. */
+static bool is_trimmed(struct sim_member *m, uint64_t lsn)
+{
+    const struct segment *first = m->replica->journal->segments;
+    uint8_t raw[RECORD_HEADER_SIZE];
+    struct record_header header;
+    file_read(segment_file(m, first->number), SEGMENT_RECORDS_AT, raw, sizeof raw);
+    return record_header_decode(raw, first->seed, &header) && header.lsn > lsn;
+}
+
 /* The sector in which this record begins, or an earlier one. */
 static struct position find_record(struct sim_member *m, uint64_t lsn)
 {
@@ -68,7 +78,8 @@ void lost_tail_strike(struct sim_member *m, struct prng *prng)
         return;
     const struct origin *origin = m->replica->origin;
     uint64_t marked = origin->mark.lsn;
-    if (origin->writing || !origin->recorded || marked == 0 || !member_may_damage(m))
+    if (origin->writing || !origin->recorded || marked == 0 || is_trimmed(m, marked) ||
+        !member_may_damage(m))
         return;
     uint64_t log = m->identity.log;
     uint64_t lsn = marked + 1 - draw_logarithmic(prng, 1, marked);

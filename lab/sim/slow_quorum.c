@@ -6,6 +6,7 @@
 #include "journal/log/log.h"
 #include "replica/internal.h"
 #include "replica/membership/membership.h"
+#include "replica/recovery/state.h"
 #include "sim/internal.h"
 
 #define LENGTH_SYNCS 30
@@ -45,6 +46,9 @@ bool slow_quorum_begin(struct sim *sim, struct sim_member *leader)
     struct sim_member *slow = draw_percent(prng_of(sim), 50) ? leader : any_member(sim);
     uint32_t left = survivors(sim, slow->index, leader->index);
     if (!forms_newest_quorum(sim, left) || forms_newest_quorum(sim, left & ~(1U << slow->index)))
+        return false;
+    /* A link that earlier faults have left dead would add its timeout to the stall. */
+    if (slow->state == MEMBER_UP && handshake_missing(slow->replica) != 0)
         return false;
     uint64_t period = max_u64(sim->options.election_ns, SECONDS);
     slow->sickness = SICK_SLOW_DISK;
