@@ -213,6 +213,27 @@ static void members_with_different_timeouts_find_each_other_healthy(void **state
     finish(&s);
 }
 
+/* An adaptive timeout grows with the leader's delay, and here so much that the leader stays. */
+static void a_passed_trial_is_repeated_in_time_after_the_timeout_has_grown(void **state)
+{
+    struct scene s = begin(3);
+    struct replica *follower = cluster_replica(s.c, s.next);
+    (void)state;
+    sicken(&s, s.first, SICK_THROTTLED, 2000);
+    for (uint32_t i = 0; i < 100 && probes_of(follower, s.next)->fast == 0; i++)
+        cluster_run(s.c, 50 * MS);
+    for (uint32_t i = 0; i < 3; i++) {
+        struct replica *r = cluster_replica(s.c, i);
+        r->election_ns = r->config.election_ns = 8 * SECONDS;
+    }
+    for (uint32_t i = 0; i < 20; i++) {
+        run(&s, s.next, 1);
+        assert_int_equal(s.changes, 0);
+        assert_true(probes_fast(follower, s.next));
+    }
+    finish(&s);
+}
+
 static void a_leader_on_a_slow_link_is_replaced_and_named(void **state)
 {
     struct scene s = begin(3);
@@ -577,6 +598,7 @@ int main(void)
         cmocka_unit_test(entries_that_only_look_slow_do_not_protect_a_leader),
         cmocka_unit_test(a_witness_that_alone_reaches_all_keeps_the_leadership),
         cmocka_unit_test(members_with_different_timeouts_find_each_other_healthy),
+        cmocka_unit_test(a_passed_trial_is_repeated_in_time_after_the_timeout_has_grown),
         cmocka_unit_test(a_leader_on_a_slow_link_is_replaced_and_named),
         cmocka_unit_test(a_backlog_of_entries_that_look_slow_does_not_protect_a_leader),
         cmocka_unit_test(one_late_link_counts_like_a_cut),
