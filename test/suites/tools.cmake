@@ -23,7 +23,8 @@ register(tidy.sources ci ALL_CORES ENV SYNOD_LINT_BUILD=${relative_tree} COMMAND
 
 # Under the sanitizers, these take 10 s or more each.
 string(JOIN "|" slowest "explore_test|check.(random|every)_test|sim.(run|elections|move)_test|consensus.(engine|cluster)_test"
-    "replica.(gap|plan|cluster|polls|sick|slow_link|space|fork|suspicion|readable|standing|join|learner|fairness)_test")
+    "replica.(gap|plan|cluster|polls|sick|slow_link|space|fork|suspicion|readable|standing|join|learner|fairness)_test"
+    "replica.(amnesia|rivals|slow_quorum|service_time|distance|raise|ranks|legacy)_test")
 set(asan_environment UBSAN_OPTIONS=print_stacktrace=1)
 if(NOT is_nightly)
     list(APPEND asan_environment SYNOD_TEST_LEVEL=quick) # the suite unit has the longer campaigns
@@ -87,6 +88,7 @@ if(is_nightly)
         register("planted ${first}" nightly ALL_CORES AFTER clang.build COMMAND script/planted --no-build ${batch})
     endforeach()
 else()
-    register(sim.traces ci ALL_CORES AFTER build.asan COMMAND ${campaign} traces asan)
+    register(sim.traces ci AFTER build.asan COMMAND ${campaign} traces asan)
+    set_tests_properties(sim.traces PROPERTIES COST 1) # it takes long on one core, so it must not start last
     register(planted.sample normal ALL_CORES COMMAND script/planted --sample 12 --build ${relative_tree} --no-build)
 endif()
