@@ -76,7 +76,7 @@ class Project:
         shutil.copytree(f"{cluster.ROOT}/test/suites", self.root / "test/suites")
         stubs = "script/planted script/fresh script/package script/lint test/one_test test/suites/system test/suites/campaign"
         files = dict.fromkeys(stubs.split(), STUB) | {
-            "script/deps": "#!/bin/sh\n", "test/suites/build": '#!/bin/sh\n[ "$1" != dev ] || cmake --preset dev\n',
+            "script/deps": "#!/bin/sh\n", "test/suites/build": '#!/bin/sh\n[ "$1" != release ] || cmake --preset release\n',
             ".gitignore": "/build\n__pycache__\n", "CMakeLists.txt": PROJECT, "test/system/runs.txt": RUNS,
             "script/release_evidence.txt": EVIDENCE,
             "test/areas.txt": AREAS, "test/system/faults/apps_test.py": 'import helper\nPAGE = "doc/apps.md"\n',
@@ -121,7 +121,7 @@ def from_nothing(check, project):
     left = re.search("Left to the nightly run: (.*)", project.text)[1].split()
     check.equal("5 other runs are sampled, and the table names the rest",
                 sorted((run in runs, run.replace(" --", ".") in left) for run in others), 48 * [(False, True)] + 5 * [(True, False)])
-    check.equal("planted bugs are bounded", project.calls.count("BUG_"), 40)
+    check.equal("planted bugs are bounded", project.calls.count("BUG_"), 20)
     check("a failure names its log", status == 1 and "FAILED: build/gate/planted-" in project.text, project.text)
     check("a skipped stage is not green", "all tests were skipped" in project.text and "needs a tool" in project.text, project.text)
     check.equal("only what has not passed runs again", project.run(), (0, {"planted", "upgrade"}))
@@ -144,7 +144,7 @@ def after_changes(check, project, every, samples):
     second = project.commit({"src/cli/fix.c": ""})
     check.equal("a change is not green before it is tested", project.run("--table"), (1, set()))
     check.equal("a command's fix repeats CI and its area", (project.run(), project.system_tests()),
-                ((0, {"ci", "build", "system"}), ["command_test"]))
+                ((0, {"ci", "build", "system"}), ["command_test", "smoke_test"]))
     check("the table has each stage's commits", all(row in project.text for row in (f"| ci | {second} |", f"| sim | {first} |",
                                                                                    f"| system | {first}, {second} |")), project.text)
     status, stages = after({"src/replica/fix.c": ""})
