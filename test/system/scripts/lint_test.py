@@ -89,6 +89,14 @@ def module_cycles(folder, check):
         check.equal(f"a cycle at link time through {symbol}", findings(root, "cycles"), (len(wanted), "", wanted))
 
 
+def purity(root, check):
+    small_project(root, {"script/layers.txt": "a pure :\n", "src/a/it.c": "#include <stdlib.h>\nvoid *a(void) { return malloc(1); }"})
+    for flags in "", "-flto -ffat-lto-objects":
+        subprocess.run(f"mkdir -p build && gcc -O2 {flags} -c src/a/it.c -o it.c.o && ar r build/libsynod_a.a it.c.o",
+                       shell=True, cwd=root, capture_output=True, check=True)
+        check.equal(f"a pure module cannot call malloc {flags}", findings(root, "purity"), (1, "", ["a is pure, but needs malloc"]))
+
+
 def tree(root):
     return sorted(os.path.join(folder, name) for folder, folders, names in os.walk(root) for name in folders + names)
 
@@ -116,6 +124,7 @@ def test(run):
                 ["etcd/misplaced_test.py:1", "lib/shared.py:1", "redis/importer_test.py:2", "redis/unlisted_test.py:1"])
     check.equal("the steps leave no files", tree(root), before)
     module_cycles(run.folder, check)
+    purity(f"{run.folder}/purity", check)
     check.finish()
 
 
