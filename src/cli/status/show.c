@@ -1,5 +1,5 @@
-/* Prints a survey (survey.h) as text, in at most 80 columns. The health status comes last, where it
- * stays visible on a terminal. */
+/* Prints a survey (survey.h) as text, in 80 columns. Only the table of members uses a wider
+ * terminal. The health status comes last, where it stays visible. */
 #include "cli/status/survey.h"
 #include "quorum/quorum.h"
 
@@ -114,17 +114,26 @@ static int by_name(const void *a, const void *b)
                       field_text(*(json_t *const *)b, "name"));
 }
 
+/* Zeros if stdout is not a terminal. */
+static struct winsize window_size(void)
+{
+    struct winsize size = {0};
+    (void)ioctl(STDOUT_FILENO, TIOCGWINSZ, &size);
+    return size;
+}
+
 static void print_members(const json_t *members, const json_t *answers, FILE *out)
 {
     static const char *const titles[] = {"MEMBER", "ROLE", ">TERM",    ">REVISION",
                                          ">SLOTS", ">LAG", ">CONTACT", ">SYNC P99",
                                          ">QUOTA", ">AGE", "VERSION",  NULL};
-    static const char *const spare[] = {"SYNC P99", "TERM", "REVISION", "SLOTS",
-                                        "QUOTA",    "AGE",  NULL};
+    static const char *const spare[] = {"TERM",  "SYNC P99", "REVISION", "SLOTS",
+                                        "QUOTA", "AGE",      NULL};
     const void *sorted[MEMBERS_MAX];
     size_t count = 0;
     double furthest = 0;
     bool aged = false;
+    size_t width = max_u64(COLUMNS, window_size().ws_col);
     struct table table;
     for (; count < MEMBERS_MAX && count < json_array_size(members); count++) {
         sorted[count] = json_array_get(members, count);
@@ -140,7 +149,7 @@ static void print_members(const json_t *members, const json_t *answers, FILE *ou
                 furthest);
     if (!aged)
         table_hide(&table, "AGE");
-    for (size_t i = 0; spare[i] != NULL && table_width(&table) > COLUMNS; i++)
+    for (size_t i = 0; spare[i] != NULL && table_width(&table) > width; i++)
         table_hide(&table, spare[i]);
     table_print(&table, out);
     table_release(&table);
@@ -362,8 +371,7 @@ void survey_print(struct survey *survey, FILE *out)
 /* The cursor must find the first line again, so no line may wrap or scroll out of sight. */
 static void redraw(struct live *live, const char *text)
 {
-    struct winsize size = {0};
-    (void)ioctl(STDOUT_FILENO, TIOCGWINSZ, &size);
+    struct winsize size = window_size();
     if (live->lines > 0)
         printf("\033[%zuA", live->lines);
     live->lines = 0;

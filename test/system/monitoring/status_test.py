@@ -85,6 +85,20 @@ def long_names(run, check):
     check.equal("--json has the verdict", json.loads(shell(run, f"{synod} --json")[1])["verdict"]["health"], "unavailable")
 
 
+def long_numbers(run, check):
+    """A recovery raises the term and the revision to 13 digits."""
+    made = run.cluster(size=1, name="recovered").start()
+    [member] = made.members
+    member.kill()
+    subprocess.run([run.binary, "recover", member.data, "--force"], capture_output=True, check=True)
+    member.start()
+    synod = f"{run.binary} status --endpoints {member.endpoint}"
+    cluster.wait_until("the raised revision", lambda: re.search(r" \d{13} ", shell(run, synod)[1]))
+    for width, shown in (80, ["SYNC P99"]), (120, ["TERM", "SYNC P99"]):
+        output = shell(run, f"script -qc 'stty cols {width}; {synod}' /dev/null")[1]
+        check.equal(f"a terminal of {width} columns shows what fits", re.findall("TERM|SYNC P99", output), shown)
+
+
 def just_frozen(run, check):
     """For three seconds the others do not miss it, and show its last report."""
     made = run.cluster(name="frozen").start()
@@ -116,7 +130,7 @@ def quorums(run, check):
 def test(run):
     check = cluster.Checks()
     demonstration(run, check)
-    cluster.side_by_side([lambda: long_names(run, check), lambda: just_frozen(run, check)])
+    cluster.side_by_side([lambda: long_names(run, check), lambda: long_numbers(run, check), lambda: just_frozen(run, check)])
     if cluster.LEVEL == "nightly":
         quorums(run, check)
     check.finish()
