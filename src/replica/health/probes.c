@@ -69,7 +69,7 @@ struct probes {
     uint64_t busy_until;
     uint64_t leader_bytes;    /* exchanged with the leader, per round */
     uint64_t trial_ns;        /* when the last one was sent; 0: never */
-    uint64_t trial_period_ns; /* the period then, by which its result expires */
+    uint64_t trial_period_ns; /* health_period when it was sent */
     /* A bit for each of the last rounds: it began late, and load was not the reason. */
     uint16_t late;
     bool starved;
