@@ -49,9 +49,11 @@ static void reply(struct call *call)
             message->exceeded = rates_exceeded(front, limit);
         }
     }
-    response.file_error = arena_string(
-        &front->arena,
-        bytes_text(store->saving ? "its disk has not finished writing them" : store->file_error));
+    /* A change that no longer waits is saved, even if a later one is being written by now. */
+    bool saving = change != NULL ? !list_empty(&change->waiter.link) : store->saving;
+    response.file_error =
+        arena_string(&front->arena, bytes_text(saving ? "its disk has not finished writing them"
+                                                      : store->file_error));
     if (change != NULL && change->limit.name.size > 0)
         response.limit = limit_message(front, &change->limit);
     if (change != NULL && change->warning != NULL)

@@ -2,6 +2,7 @@
 """`synod limit`: what it accepts, how a change reaches the members and survives restarts, and how
 members that differ are reported and repaired. It works under NOSPACE and without a quorum."""
 import base64
+import concurrent.futures
 import json
 import os
 import subprocess
@@ -112,6 +113,14 @@ class Test:
         self.expect("limit sync --from m1", 0, "m3: removing user app")
         cluster.wait_until("the warning ends", lambda: "limits differ" not in self.synod("status --json")[1])
 
+    def concurrent(self):
+        """A change that is saved succeeds, even if the next one is being written when it responds."""
+        def repeat():
+            return [text for code, text in (self.synod("limit remove --host 10.0.0.8") for _ in range(40)) if code != 0]
+        with concurrent.futures.ThreadPoolExecutor(6) as pool:
+            results = [pool.submit(repeat) for _ in range(6)]
+        self.check.equal("concurrent changes are reported as saved", [text for one in results for text in one.result()][:1], [])
+
     def bad_file(self):
         two = self.made.members[1]
         path = os.path.join(two.data, "limits")
@@ -190,7 +199,8 @@ class Test:
 
 def test(run):
     made = Test(run)
-    for part in (made.changes, made.malformed, made.missed_member, made.bad_file, made.damaged_files, made.enforced, made.incidents):
+    for part in (made.changes, made.malformed, made.concurrent, made.missed_member, made.bad_file, made.damaged_files, made.enforced,
+                 made.incidents):
         part()
     made.check.finish()
 
