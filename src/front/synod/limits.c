@@ -49,7 +49,7 @@ static void reply(struct call *call)
             message->exceeded = rates_exceeded(front, limit);
         }
     }
-    /* A change that no longer waits is saved, even if a later one is being written by now. */
+    /* If a change no longer waits, its write has ended, even if a later one has begun. */
     bool saving = change != NULL ? !list_empty(&change->waiter.link) : store->saving;
     response.file_error =
         arena_string(&front->arena, bytes_text(saving ? "its disk has not finished writing them"
