@@ -33,7 +33,7 @@ foreach(line ${lines})
     endif()
 endforeach()
 
-# It takes ten minutes, so the release gate would wait for it alone if it started late.
+# It takes longest, so the release gate would wait for it alone if it started late.
 if(DEFINED ENV{SYNOD_TEST_ONCE})
     set_tests_properties(system.helm_kubelet_test PROPERTIES COST 65536)
 endif()

@@ -2,7 +2,6 @@
 """`synod limit`: what it accepts, how a change reaches the members and survives restarts, and how
 members that differ are reported and repaired. It works under NOSPACE and without a quorum."""
 import base64
-import concurrent.futures
 import json
 import os
 import subprocess
@@ -117,9 +116,8 @@ class Test:
         """A change that is saved succeeds, even if the next one is being written when it responds."""
         def repeat():
             return [text for code, text in (self.synod("limit remove --host 10.0.0.8") for _ in range(40)) if code != 0]
-        with concurrent.futures.ThreadPoolExecutor(6) as pool:
-            results = [pool.submit(repeat) for _ in range(6)]
-        self.check.equal("concurrent changes are reported as saved", [text for one in results for text in one.result()][:1], [])
+        errors = [text for one in cluster.side_by_side([repeat] * 6, seconds=300) for text in one]
+        self.check.equal("concurrent changes are reported as saved", errors[:1], [])
 
     def bad_file(self):
         two = self.made.members[1]

@@ -76,7 +76,7 @@ class Project:
         shutil.copytree(f"{cluster.ROOT}/test/suites", self.root / "test/suites")
         stubs = "script/planted script/fresh script/package script/lint test/one_test test/suites/system test/suites/campaign"
         files = dict.fromkeys(stubs.split(), STUB) | {
-            "script/deps": "#!/bin/sh\n", "test/suites/build": '#!/bin/sh\n[ "$1" != release ] || cmake --preset release\n',
+            "script/deps": "#!/bin/sh\n", "test/suites/build": '#!/bin/sh\n[ "$1" != ci ] || cmake --preset ci\n',
             ".gitignore": "/build\n__pycache__\n", "CMakeLists.txt": PROJECT, "test/system/runs.txt": RUNS,
             "script/release_evidence.txt": EVIDENCE,
             "test/areas.txt": AREAS, "test/system/faults/apps_test.py": 'import helper\nPAGE = "doc/apps.md"\n',
@@ -144,7 +144,7 @@ def after_changes(check, project, every, samples):
     second = project.commit({"src/cli/fix.c": ""})
     check.equal("a change is not green before it is tested", project.run("--table"), (1, set()))
     check.equal("a command's fix repeats CI and its area", (project.run(), project.system_tests()),
-                ((0, {"ci", "build", "system"}), ["command_test", "smoke_test"]))
+                ((0, {"ci", "build", "system"}), ["command_test"]))
     check("the table has each stage's commits", all(row in project.text for row in (f"| ci | {second} |", f"| sim | {first} |",
                                                                                    f"| system | {first}, {second} |")), project.text)
     status, stages = after({"src/replica/fix.c": ""})
