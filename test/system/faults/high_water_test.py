@@ -129,8 +129,13 @@ def last_release_in_between(run, check, old):
             done = recover(old, member)
             check("the last release recovers it", done.returncode == 0, done.stdout + done.stderr)
         if how != "recover":
+            origin = pathlib.Path(member.data, "origin")
+            before = origin.read_bytes()
             made.server = [old, "serve"]
-            made.start().stop()
+            made.start()
+            # It does this in the background. Until then the mark still counts, and rightly reveals the loss.
+            cluster.wait_until("it replaces the file origin", lambda origin=origin, before=before: origin.read_bytes() != before)
+            made.stop()
         life(run.server, f"after its {how}")
     check("no loss was reported", LOST_END not in member.log_tail(1000))
 
