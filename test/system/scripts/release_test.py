@@ -143,8 +143,8 @@ def after_changes(check, project, every, samples):
     first = re.search(r"\| sim \| (\w+)", project.text)[1]
     second = project.commit({"src/cli/fix.c": ""})
     check.equal("a change is not green before it is tested", project.run("--table"), (1, set()))
-    check.equal("a command's fix repeats CI and its area", (project.run(), project.system_tests()),
-                ((0, {"ci", "build", "system"}), ["command_test"]))
+    check.equal("a command's fix repeats CI and its area, both on the release build", (project.run(), project.system_tests()),
+                ((0, {"ci", "build", "system"}), ["command_test", "smoke_test"]))
     check("the table has each stage's commits", all(row in project.text for row in (f"| ci | {second} |", f"| sim | {first} |",
                                                                                    f"| system | {first}, {second} |")), project.text)
     status, stages = after({"src/replica/fix.c": ""})
