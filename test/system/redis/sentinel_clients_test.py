@@ -164,10 +164,14 @@ class RedisCluster:
 class Trial:
     def __init__(self, run, made, commands):
         self.arguments, self.made, self.check = run.arguments, made, cluster.Checks()
-        self.applications = [Application(run, name, [*command, name, run.arguments.master_name, *made.endpoints])
-                             for name, command in commands.items()]
+        self.applications = []
+        # One at a time: programs that start together can starve each other for longer than their libraries' timeouts.
+        for name, command in commands.items():
+            one = Application(run, name, [*command, name, run.arguments.master_name, *made.endpoints])
+            self.applications.append(one)
+            cluster.wait_until(f"{name} works", lambda one=one: one.passed(1) or one.process.poll() is not None, 90)
 
-    def all_work(self, when, seconds=RESUME_SECONDS):
+    def all_work(self, when):
         """Each application must write and read entries that it had not sent before."""
         began, took = time.monotonic(), {}
         goals = {one: one.acked[-1] + 5 for one in self.applications}
@@ -178,7 +182,7 @@ class Trial:
                     took.setdefault(one, f" ({time.monotonic() - began:.1f} s)")
             return all(one in took or one.process.poll() is not None for one in goals)
         with contextlib.suppress(cluster.Failure):
-            cluster.wait_until("the clients work", done, seconds)
+            cluster.wait_until("the clients work", done, RESUME_SECONDS)
         for one, goal in goals.items():
             self.check(f"{one.name} works {when}{took.get(one, '')}", one in took,
                        f"acked {one.acked[-1]} and read {one.read[-1]} of {goal}; exit status {one.process.poll()}; {one.complaints[-3:]}")
@@ -234,7 +238,7 @@ def test(run):
     first = made.members[0]  # the hardest one to lose as the leader: it is also the sentinel that clients ask first
     transfer(made, first)
     trial = Trial(run, made, commands)
-    trial.all_work("at the start", 90)
+    trial.all_work("at the start")
     if trial.check.bad:  # every later step would wait for that client in vain
         trial.check.finish()
     trial.all_quiet("at the start")
