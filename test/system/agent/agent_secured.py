@@ -19,6 +19,9 @@ SERVER_NAME = "server.dc1.consul"
 ADDRESS = "127.0.0.3"  # of the members' HTTPS ports; their certificates name only SERVER_NAME, localhost and 127.0.0.1
 CA = "consul-agent-ca.pem"  # like the other certificates, in the run's folder, where all programs start
 ROOT_TOKEN = "6f1b6c1e-52c1-4b8e-9d53-0d6a3c0f7a11"
+# On a busy machine, the applications' many processes can delay a renewal until the agent fences itself. A Vault that is just becoming
+# active then seals itself. Where Linux shares the processors among sessions (autogroup), a priority counts only within one.
+PRIORITY = ["setsid", *(["nice", "-n", "-10"] if os.geteuid() == 0 else [])]
 ACL = {"enabled": True, "default_policy": "deny"}
 NODE_POLICY = 'node "NODE" { policy = "write" }\nservice_prefix "" { policy = "read" }\n'
 
@@ -69,6 +72,7 @@ class Synod(consul_cluster.Synod):
     def __init__(self, run):
         super().__init__(run, 0)
         self.machines = self.founders = self.members = [Member(self, index) for index in range(3)]
+        run.server = [*PRIORITY, *run.server]
         self.admin = Admin(run, self.members[0])
 
     def start(self, seconds=60):
@@ -97,7 +101,7 @@ class Synod(consul_cluster.Synod):
 
     def agent_command(self, agent, config):
         cert, key = certificate("client")
-        return [self.run.binary, "agent", "--config-file", write(f"{agent.data}.json", json.dumps(config)),
+        return [*PRIORITY, self.run.binary, "agent", "--config-file", write(f"{agent.data}.json", json.dumps(config)),
                 "--join", ",".join(f"https://{member.consul_address}" for member in self.members),
                 "--cacert", CA, "--cert", cert, "--key", key]
 
