@@ -49,8 +49,8 @@ static const struct options_spec spec = {
         "misses the change: `synod status` then warns, and `synod limit sync` repairs it.\n"
         "In set and remove, --user NAME without a password is the user to limit. If\n"
         "authentication is enabled, also log in as root, with --user root:PASSWORD or SYNOD_USER.\n"
-        "Exit codes: 0 success, 1 a member was missed or could not save the change, 2 usage\n"
-        "error or invalid limit (nothing was changed), 4 cannot connect.\n",
+        "Exit codes: 0 success; 1 access was refused, or a member was missed or could not save\n"
+        "the change; 2 usage error or invalid limit (nothing was changed); 4 cannot connect.\n",
     .examples = "  synod limit set --host 10.0.0.7 --writes 500 --write-bytes 5MiB\n"
                 "  synod limit set --user app --read-bytes 50MiB --warn-only\n"
                 "  synod limit set --prefix app/ --space 1GiB\n"
@@ -176,8 +176,8 @@ static enum exit_code conclude(const struct limits *limits, bool changed)
                 "problem is fixed.\n",
                 roster->count - missed, roster->count);
     else if (limits_differ(roster))
-        fputs("synod limit: warning: the members' limits differ; copy those of one member to all "
-              "with `synod limit sync --from MEMBER`\n",
+        fputs("synod limit: warning: the members' limits differ; unless another change is in "
+              "progress, copy those of one member to all with `synod limit sync --from MEMBER`\n",
               stderr);
     return missed > 0 || (changed && unsaved > 0) || roster->count == 0 ? EXIT_CODE_FAILED
                                                                         : EXIT_CODE_OK;

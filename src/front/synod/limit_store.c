@@ -172,22 +172,22 @@ static void on_saved(void *owner, enum status status)
 {
     struct limit_store *store = owner;
     store->saving = false;
-    if (store->stale) {
-        save(store);
-        return;
-    }
     store->file_error[0] = '\0';
     if (status != STATUS_OK)
         file_failed(store,
                     "cannot save the limits, so a restart undoes the change; repair the disk or "
                     "free space on it, and repeat the `synod limit` command",
                     "write", status);
-    while (!list_empty(&store->waiters)) {
-        struct limit_waiter *waiter = container_of(store->waiters.next, struct limit_waiter, link);
-        list_remove(&waiter->link);
-        call_wake(waiter->call);
+    list_each (at, &store->waiters) {
+        struct limit_waiter *waiter = container_of(at, struct limit_waiter, link);
+        if (waiter->in_write) {
+            list_remove(at);
+            call_wake(waiter->call);
+        }
     }
-    if (store->front == NULL)
+    if (store->stale)
+        save(store);
+    else if (store->front == NULL)
         limit_store_free(store);
 }
 
@@ -197,6 +197,8 @@ static void save(struct limit_store *store)
     if (store->saving)
         return;
     store->saving = true;
+    list_each (at, &store->waiters)
+        container_of(at, struct limit_waiter, link)->in_write = true;
     small_file_write_later(
         store->world, store->mem,
         &(struct small_file){.name = FILE_NAME, .contents = buffer_bytes(&store->encoded)},

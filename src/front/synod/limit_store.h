@@ -21,10 +21,11 @@ struct limit_store {
     struct list waiters;
 };
 
-/* A call that is woken when the store has stopped saving. */
+/* A call that is woken when the first write that holds its change has ended. */
 struct limit_waiter {
     struct list link; /* in `waiters` */
     struct call *call;
+    bool in_write; /* the write in progress holds its change */
 };
 
 /* Sets front->limit_store, and loads the file. A file that cannot be used is logged and ignored. */

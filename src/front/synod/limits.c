@@ -81,7 +81,7 @@ static struct change *commit(struct call *call, const struct client_limit *limit
     struct change *change = call_state(call, sizeof *change + shown.name.size);
     change->limit = shown;
     change->limit.name = bytes_copy(change->name, shown.name);
-    change->waiter.call = call;
+    change->waiter = (struct limit_waiter){.call = call};
     list_init(&change->waiter.link);
     list_push(&front->limit_store->waiters, &change->waiter.link);
     timer_init(&change->timer, on_slow_disk);

@@ -2,15 +2,18 @@
 """`synod limit`: what it accepts, how a change reaches the members and survives restarts, and how
 members that differ are reported and repaired. It works under NOSPACE and without a quorum."""
 import base64
+import functools
 import json
 import os
 import subprocess
 import sys
+import time
 import urllib.error
 import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
+import archives
 import cluster
 from peer_link import checked
 
@@ -119,6 +122,18 @@ class Test:
         errors = [text for one in cluster.side_by_side([repeat] * 6, seconds=300) for text in one]
         self.check.equal("concurrent changes are reported as saved", errors[:1], [])
 
+    def overlapping(self):
+        """On a slow disk, a new change arrives during every write. Each change waits only for the write that holds it."""
+        slow = archives.start_member(self.run, archives.bad_machine(self.run, BAD_DISK=self.run.folder), name="slow-disk").members[0]
+
+        def change(number):
+            time.sleep(number / 10)
+            return self.post("set", {"limit": {"subject": "HOST", "name": base64.b64encode(b"10.0.0.8").decode(), "writes": number + 1}}, slow)
+        replies = cluster.side_by_side([functools.partial(change, number) for number in range(50)])
+        self.check.equal("overlapping changes are reported as saved",
+                         [text for status, text in replies if status != 200 or json.loads(text).get("file_error")][:1], [])
+        slow.kill()
+
     def bad_file(self):
         two = self.made.members[1]
         path = os.path.join(two.data, "limits")
@@ -197,8 +212,8 @@ class Test:
 
 def test(run):
     made = Test(run)
-    for part in (made.changes, made.malformed, made.concurrent, made.missed_member, made.bad_file, made.damaged_files, made.enforced,
-                 made.incidents):
+    for part in (made.changes, made.malformed, made.concurrent, made.overlapping, made.missed_member, made.bad_file, made.damaged_files,
+                 made.enforced, made.incidents):
         part()
     made.check.finish()
 
