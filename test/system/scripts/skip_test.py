@@ -35,7 +35,7 @@ nightly passes --engine=raft,all
 
 def copy_project(run):
     root = os.path.join(run.folder, "project")
-    for stub in ("script/deps", "script/planted", "build/release/synod", "build/quick/synod", "build/dev/synod", "build/ci/synod"):
+    for stub in ("script/deps", "script/planted", "build/release/synod", "build/quick/synod", "build/ci/synod"):
         write(f"{root}/{stub}", "#!/bin/sh\n")
     for path in ("script/test", "CMakePresets.json"):
         shutil.copy(f"{cluster.ROOT}/{path}", f"{root}/{path}")
