@@ -5,6 +5,7 @@ import base64
 import functools
 import json
 import os
+import pathlib
 import subprocess
 import sys
 import time
@@ -125,13 +126,15 @@ class Test:
     def overlapping(self):
         """On a slow disk, a new change arrives during every write. Each change waits only for the write that holds it."""
         slow = archives.start_member(self.run, archives.bad_machine(self.run, BAD_DISK=self.run.folder), name="slow-disk").members[0]
+        file = pathlib.Path(slow.data, "limits")
 
         def change(number):
             time.sleep(number / 10)
-            return self.post("set", {"limit": {"subject": "HOST", "name": base64.b64encode(b"10.0.0.8").decode(), "writes": number + 1}}, slow)
-        replies = cluster.side_by_side([functools.partial(change, number) for number in range(50)])
-        self.check.equal("overlapping changes are reported as saved",
-                         [text for status, text in replies if status != 200 or json.loads(text).get("file_error")][:1], [])
+            host = f"10.0.0.{100 + number}".encode()
+            status, text = self.post("set", {"limit": {"subject": "HOST", "name": base64.b64encode(host).decode(), "writes": 5}}, slow)
+            return status, json.loads(text).get("file_error", ""), file.exists() and host in file.read_bytes()
+        outcomes = cluster.side_by_side([functools.partial(change, number) for number in range(50)])
+        self.check.equal("overlapping changes are saved, and reported as saved", set(outcomes), {(200, "", True)})
         slow.kill()
 
     def bad_file(self):
