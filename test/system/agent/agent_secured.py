@@ -20,7 +20,8 @@ ADDRESS = "127.0.0.3"  # of the members' HTTPS ports; their certificates name on
 CA = "consul-agent-ca.pem"  # like the other certificates, in the run's folder, where all programs start
 ROOT_TOKEN = "6f1b6c1e-52c1-4b8e-9d53-0d6a3c0f7a11"
 # On a busy machine, the applications' many processes can delay a renewal until the agent fences itself. A Vault that is just becoming
-# active then seals itself. Where Linux shares the processors among sessions (autogroup), a priority counts only within one.
+# active then seals itself. So members and agents get a higher priority. They also get their own session, because Linux may share
+# the processors among sessions first (autogroup).
 PRIORITY = ["setsid", *(["nice", "-n", "-10"] if os.geteuid() == 0 else [])]
 ACL = {"enabled": True, "default_policy": "deny"}
 NODE_POLICY = 'node "NODE" { policy = "write" }\nservice_prefix "" { policy = "read" }\n'

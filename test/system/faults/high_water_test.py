@@ -133,7 +133,7 @@ def last_release_in_between(run, check, old):
             before = origin.read_bytes()
             made.server = [old, "serve"]
             made.start()
-            # It does this in the background. Until then the mark still counts, and rightly reveals the loss.
+            # The last release replaces the file origin in the background. Until then the mark counts, and reveals the loss.
             cluster.wait_until("it replaces the file origin", lambda origin=origin, before=before: origin.read_bytes() != before)
             made.stop()
         life(run.server, f"after its {how}")

@@ -169,7 +169,8 @@ class Trial:
         for name, command in commands.items():
             one = Application(run, name, [*command, name, run.arguments.master_name, *made.endpoints])
             self.applications.append(one)
-            cluster.wait_until(f"{name} works", lambda one=one: one.passed(1) or one.process.poll() is not None, 90)
+            with contextlib.suppress(cluster.Failure):  # all_work reports it, with the application's complaints
+                cluster.wait_until(f"{name} works", lambda one=one: one.passed(1) or one.process.poll() is not None, 90)
 
     def all_work(self, when):
         """Each application must write and read entries that it had not sent before."""
