@@ -172,9 +172,9 @@ static enum exit_code conclude(const struct limits *limits, bool changed)
     }
     if (changed && missed + unsaved > 0 && missed < roster->count)
         fprintf(stderr,
-                "The change is in effect on %zu of %zu members. Repeat the command when the "
-                "problem is fixed.\n",
-                roster->count - missed, roster->count);
+                "The change is in effect on %zu of %zu members, and saved on %zu. Repeat the "
+                "command when the problem is fixed.\n",
+                roster->count - missed, roster->count, roster->count - missed - unsaved);
     else if (limits_differ(roster))
         fputs("synod limit: warning: the members' limits differ; unless another change is in "
               "progress, copy those of one member to all with `synod limit sync --from MEMBER`\n",

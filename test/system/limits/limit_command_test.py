@@ -141,7 +141,7 @@ class Test:
         two = self.made.members[1]
         path = os.path.join(two.data, "limits")
         os.mkdir(path + ".tmp")
-        self.expect("limit set --host 10.0.0.7 --writes 9", 1, "the limits of m2 are in effect but not saved")
+        self.expect("limit set --host 10.0.0.7 --writes 9", 1, "the limits of m2 are in effect but not saved", "and saved on 2.")
         self.check.equal("an unsaved limit is in effect", self.limits()[0]["members"], ["m1", "m2", "m3"])
         os.rmdir(path + ".tmp")
         self.expect("limit set --host 10.0.0.7 --writes 9", 0)
