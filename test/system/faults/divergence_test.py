@@ -263,6 +263,8 @@ def altered_value(scene):
     m2.start()
     scene.wait_for(HEALTHY)
     scene.check.equal("a member that a restart has repaired serves again", local_value(m2, b"balance"), b"one hundred")
+    marker = pathlib.Path(m2.data, "diverged")  # it is cleared in the background, and a kill before that keeps m2 quarantined
+    cluster.wait_until("m2 has cleared its note", lambda: not marker.exists() or marker.stat().st_size == 0)
     scene.made.stop()
     m2.start()
     scene.check.equal("and then needs no majority for local reads", local_value(m2, b"balance"), b"one hundred")

@@ -3,6 +3,7 @@
 
 The member is frozen while the crowd acts, so it finds all events in one poll. Its metrics show how far it had got when it answered.
 """
+import concurrent.futures
 import contextlib
 import os
 import re
@@ -76,7 +77,8 @@ def test(run):
     check("another port is served before the crowd is accepted", accepted < CROWD // 2, f"{accepted} connections")
     cluster.wait_until("the crowd is accepted", lambda: open_connections(probe.send("GET", "/metrics")) > CROWD // 2)
     time.sleep(HANDSHAKE_TIMEOUT_S + 1)
-    count = sum(served(connection) for connection in crowd)
+    with concurrent.futures.ThreadPoolExecutor(50) as pool:  # one at a time, a busy machine would reach the longer timeout too
+        count = sum(pool.map(served, crowd))
     check("handshakes that had to wait outlast the usual timeout", count > CROWD // 5, f"{count} were served")
     for connection in crowd:
         connection.close()

@@ -139,7 +139,8 @@ def carried_out(run, check):
     check.equal("another word too", synod(run, "member", "acks", "all", at).returncode, 1)
 
     def measured():
-        told = synod(run, "plan", "--json", f"rtt from {first.endpoint}", "layout m1* m2 m3", *PLAIN[1:])
+        # Without the shares, this test's own requests can count as the load, which puts all clients at m1.
+        told = synod(run, "plan", "--json", f"rtt from {first.endpoint}", "layout m1* m2 m3", "clients m2 50% m3 50%", *PLAIN[1:])
         clients = json.loads(told.stdout)["plans"][0]["clients"] if told.returncode == 0 else None
         return clients and 80 <= clients["m3"]["read_ms"] < 120 and clients["m2"]["read_ms"] < 40
     cluster.wait_until("round trips are measured", measured, pause=0.2)
