@@ -5,7 +5,7 @@
 # because the machine calls the services through a table that src/service/table.c defines.
 cmake_minimum_required(VERSION 4.4)
 include(packaging/cmake/compiler.cmake)
-project(synod VERSION 0.8.0 LANGUAGES C)
+project(synod VERSION 0.9.0 LANGUAGES C)
 synod_check_compiler(compiler_found)
 if(NOT compiler_found)
     message(FATAL_ERROR "Synod needs GCC 16 or Clang 22. On Debian, run `script/deps build`. Elsewhere, install one, and set CC to it. "

@@ -16,7 +16,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: archive
-      image: localhost/synod:0.8.0
+      image: localhost/synod:0.9.0
       args:
         - archive
         - run

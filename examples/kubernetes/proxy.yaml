@@ -15,7 +15,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: main
-      image: &image localhost/synod:0.8.0
+      image: &image localhost/synod:0.9.0
       args:
         - proxy
         - --endpoints=https://10.0.0.1:2379,https://10.0.0.2:2379,https://10.0.0.3:2379

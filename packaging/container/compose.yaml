@@ -3,7 +3,7 @@
 name: synod
 
 x-member: &member
-  image: localhost/synod:0.8.0
+  image: localhost/synod:0.9.0
   command:
     - serve
     - --data-dir=/var/lib/synod/data

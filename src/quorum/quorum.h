@@ -160,8 +160,8 @@ member_set configuration_all(const struct configuration *configuration);
 /* A cluster version stands for the commands, messages and snapshot fields that one release added.
  * An era stores the version in effect. A log starts at version 1, and rises at least to the floor
  * before it takes a write (replica/proposals/version.c). */
-#define CLUSTER_VERSION_LATEST 10
-#define CLUSTER_VERSION_FLOOR 9 /* the newest that the previous release supports */
+#define CLUSTER_VERSION_LATEST 11
+#define CLUSTER_VERSION_FLOOR 10 /* the newest that the previous release supports */
 
 /* Only the state machine and the readers of stored data may ask about these.
  * 2: users, more engines; 3: log clock, locks, streams; 5: Consul; 6: shards */

@@ -5,9 +5,9 @@
 #include "quorum/quorum.h"
 
 /* The release whose newest cluster version is CLUSTER_VERSION_FLOOR, */
-#define PREVIOUS_RELEASE "0.7.0"
+#define PREVIOUS_RELEASE "0.8.0"
 /* and the first one that has CLUSTER_VERSION_LATEST. */
-#define LATEST_VERSION_RELEASE "0.8.0"
+#define LATEST_VERSION_RELEASE "0.9.0"
 
 /* Until this command has raised an upgraded cluster's version, the cluster can be rolled back. */
 #define FINISH_UPGRADE_COMMAND "synod upgrade finish"

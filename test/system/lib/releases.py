@@ -7,7 +7,7 @@ import cluster
 
 # The commit of the last release: members of one release and the next work together. Whoever makes a release
 # writes it here.
-RELEASE = "61ad00cd"
+RELEASE = "6ce65f22"
 
 
 @cluster.exclusively("release")

@@ -27,7 +27,7 @@ import grpc
 import jute
 from fixture import Deployment
 
-FLOOR = 9  # the newest cluster version of the previous release
+FLOOR = 10  # the newest cluster version of the previous release
 AT_ONCE = 6  # fixtures; most of their time is spent waiting for elections
 NEW_FIELDS = r"/locks/locks/\d+/(clients|holders)|/streams/[^/]+/description/last_id"  # of responses, from 0.8 on
 

@@ -28,7 +28,7 @@ from releases import release
 
 IDLE_S = 4  # long enough for the records that a member writes when its log is quiet
 # Its newest cluster version.
-FLOOR = 9
+FLOOR = 10
 # The flags with which it keeps a new cluster at version 1.
 BOOTSTRAP = ["--value-compression=off"]
 
