@@ -2,6 +2,7 @@
 #include "migrate/import.h"
 
 #include "migrate/copy/record.h"
+#include "migrate/copy/risk.h"
 #include "migrate/migrate.h"
 
 /* The one without a word comes last. */
@@ -15,7 +16,7 @@ enum exit_code import_check_flags(const struct options *options, const char *wha
                                   const char *const *allowed)
 {
     for (const struct option *flag = options->spec->tables[0]; flag->name != NULL; flag++) {
-        bool fits = strcmp(flag->name, "check") == 0 || strcmp(flag->name, "force") == 0;
+        bool fits = strcmp(flag->name, "check") == 0 || strcmp(flag->name, "accept") == 0;
         for (size_t i = 0; allowed[i] != NULL; i++)
             fits |= strcmp(flag->name, allowed[i]) == 0;
         if (!fits && options_source(options, flag->name) == OPTION_FROM_FLAG)
@@ -50,10 +51,14 @@ enum exit_code migrate_import(struct session *session, const struct options *opt
         return code;
     if (options_given(options, "source-cert") != options_given(options, "source-key"))
         return usage_error(options, "--source-cert and --source-key must be set together");
+    uint32_t accepted;
+    code = risk_read_accepted(options, &accepted);
+    if (code != EXIT_CODE_OK)
+        return code;
     struct import import;
     import_init(&import, source, session, options);
     import.check.only = options_bool(options, "check");
-    import.check.force = options_bool(options, "force");
+    import.check.accepted = accepted;
     session->synod->leaves_full = true;
     code = source->run(&import);
     import_release(&import);

@@ -35,7 +35,7 @@ struct import_source {
 
 extern const struct import_source etcd_source, zookeeper_source, consul_source;
 
-/* Refuses any flag of `synod import` besides --check, --force and those in `allowed`, which ends
+/* Refuses any flag of `synod import` besides --check, --accept and those in `allowed`, which ends
  * with NULL. `what` names the source. */
 enum exit_code import_check_flags(const struct options *options, const char *what,
                                   const char *const *allowed);

@@ -10,8 +10,8 @@ static const struct option flags[] = {
     {"check", OPTION_BOOL, .group = "Checks",
      .help = "write nothing: report what would go wrong, or compare a filled cluster with the "
              "source"},
-    {"force", OPTION_BOOL,
-     .help = "import although data would stay behind, or clients would lose or gain access"},
+    {"accept", OPTION_LIST, .hint = "KIND",
+     .help = "import despite this kind of risk, which the refusal names; repeatable"},
     {"once", OPTION_BOOL, .group = "From a running etcd, ZooKeeper or Consul",
      .help = "copy once, without following later changes"},
     {"source-cacert", OPTION_STRING, .hint = "FILE", .help = "like --cacert, for the source"},

@@ -13,6 +13,8 @@ static const struct option flags[] = {
      .help = "split: a key outside PREFIX that the target also accepts, with its own value; "
              "repeatable"},
     {"check", OPTION_BOOL, .help = "split: change nothing, and report what would go wrong"},
+    {"accept", OPTION_LIST, .hint = "KIND",
+     .help = "split: go on despite this kind of risk, which the refusal names; repeatable"},
     {"yes", OPTION_BOOL, .help = "split: do not ask for confirmation at a terminal"},
     {"force", OPTION_BOOL, .help = "repair: do not ask for confirmation"},
     {"to-user", OPTION_STRING, .env = "SYNOD_TO_USER", .hint = "NAME[:PASSWORD]",
@@ -37,8 +39,8 @@ static const struct options_spec spec = {
         "       their writes briefly, and hands them to the target. First point their clients at\n"
         "       `synod proxy --prefix PREFIX --to ENDPOINTS`, which follows. If the command is\n"
         "       interrupted, run it again. After the move, running it again updates --to and\n"
-        "       --local. It cannot be undone. It first warns of what could harm clients;\n"
-        "       --check reports only that, and exits with 1 if it finds a problem.\n"
+        "       --local. It cannot be undone. It is refused if it could harm clients;\n"
+        "       --check reports the same problems, and changes nothing.\n"
         "list   shows the prefix that this cluster has received, and those that it gave away.\n"
         "       If --endpoints has members of several clusters, it reports two owners of a "
         "prefix.\n"
@@ -176,8 +178,10 @@ static enum exit_code run(struct session *session, const struct options *options
         return usage_error(options, "shard %s takes %s", verb, lists ? "no argument" : "a PREFIX");
     if (!splits && ((options_given(options, "to") && !repairs) || options_given(options, "local")))
         return usage_error(options, "--local applies only to split, and --to to split and repair");
-    if (!splits && (options_given(options, "check") || options_given(options, "yes")))
-        return usage_error(options, "--check and --yes apply only to split");
+    bool has_split_flag = options_given(options, "check") || options_given(options, "accept") ||
+                          options_given(options, "yes");
+    if (!splits && has_split_flag)
+        return usage_error(options, "--check, --accept and --yes apply only to split");
     if (!repairs && options_given(options, "force"))
         return usage_error(options, "--force applies only to repair");
     if (lists)

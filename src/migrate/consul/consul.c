@@ -547,12 +547,14 @@ static void check_access(struct copy *c)
     struct source *source = &c->source;
     /* Consul does not tell a client without a token that it has hidden keys. */
     bool likely = source->filtered || strstr(source->fields, "X-Consul-Token") == NULL;
-    if (!c->complete)
-        check_finding(import, likely && !import->check.compares ? FINDING_RISK : FINDING_WARNING,
-                      "hidden_keys",
-                      "the source's ACLs %s keys, which are not copied: set CONSUL_HTTP_TOKEN to a "
-                      "token that can read all keys, such as a management token",
-                      source->filtered ? "have hidden some" : "may hide some");
+    const char *remedy = "set CONSUL_HTTP_TOKEN to a token that can read all keys, such as a "
+                         "management token";
+    if (!c->complete && likely)
+        check_risk(import, RISK_HIDDEN_KEYS, "the source's ACLs %s keys, which are not copied: %s",
+                   source->filtered ? "have hidden some" : "may hide some", remedy);
+    else if (!c->complete)
+        check_finding(import, FINDING_WARNING, "hidden_keys",
+                      "the source's ACLs may hide some keys, which are not copied: %s", remedy);
     if (check_target_authenticates(import))
         check_finding(import, FINDING_WARNING, "authentication", "%s",
                       source->acls
@@ -562,10 +564,9 @@ static void check_access(struct copy *c)
                             "need no token: give them tokens with `synod user token add`, or set "
                             "--consul-default-user");
     else if (source->acls)
-        check_finding(
-            import, import->check.compares ? FINDING_WARNING : FINDING_RISK, "authentication",
-            "the source checks tokens, but any client can read and write keys in this "
-            "cluster: add users with `synod user token add`, and run `synod auth enable`");
+        check_risk(import, RISK_AUTHENTICATION,
+                   "the source checks tokens, but any client can read and write keys in this "
+                   "cluster: add users with `synod user token add`, and run `synod auth enable`");
 }
 
 static void check_locks(const struct copy *c)

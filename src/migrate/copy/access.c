@@ -161,28 +161,27 @@ static bool find_excess(const struct grants *wanted, const struct grants *held, 
     return false;
 }
 
-static void compare_user(struct copier *c, enum copy_kind kind, char *name)
+static void compare_user(struct copier *c, char *name)
 {
     struct arena arena;
     char what[600];
-    enum finding_level level = kind == COPY_SPLIT ? FINDING_HAZARD : FINDING_RISK;
     arena_init(&arena, session_mem());
     struct grants before = read_grants(c, c->source, name, &arena);
     struct grants after = read_grants(c, c->import->session, name, &arena);
     struct check_name user = check_name(bytes_text(name));
     struct text text = text_of(what, sizeof what);
     if (find_excess(&before, &after, &text))
-        check_finding(c->import, level, "access_lost",
-                      "the user %s would lose %s: grant it at the target, with `synod role "
-                      "grant-permission` and `synod user grant-role`",
-                      user.text, what);
+        check_risk(c->import, RISK_ACCESS_LOST,
+                   "the user %s would lose %s: grant it at the target, with `synod role "
+                   "grant-permission` and `synod user grant-role`",
+                   user.text, what);
     text = text_of(what, sizeof what);
     if (find_excess(&after, &before, &text))
-        check_finding(c->import, level, "access_gained",
-                      "the user %s would gain %s: unless that is intended, revoke it at the "
-                      "target, with `synod user revoke-role` or `synod role revoke-permission`, or "
-                      "in cluster.yaml with `synod apply DIR --prune`",
-                      user.text, what);
+        check_risk(c->import, RISK_ACCESS_GAINED,
+                   "the user %s would gain %s: unless that is intended, revoke it at the "
+                   "target, with `synod user revoke-role` or `synod role revoke-permission`, or "
+                   "in cluster.yaml with `synod apply DIR --prune`",
+                   user.text, what);
     buffer_release(&before.list);
     buffer_release(&after.list);
     arena_release(&arena);
@@ -221,13 +220,13 @@ static void compare_users(struct copier *c, enum copy_kind kind,
 {
     for (size_t i = 0; i < before->n_users; i++) {
         if (has_user(after, before->users[i]))
-            compare_user(c, kind, before->users[i]);
+            compare_user(c, before->users[i]);
         else
-            check_finding(c->import, FINDING_RISK, "access_lost",
-                          "the target lacks the source's user %s: create it there, in cluster.yaml "
-                          "or with `synod "
-                          "user add`, with the same password and permissions",
-                          check_name(bytes_text(before->users[i])).text);
+            check_risk(c->import, RISK_ACCESS_LOST,
+                       "the target lacks the source's user %s: create it there, in cluster.yaml "
+                       "or with `synod "
+                       "user add`, with the same password and permissions",
+                       check_name(bytes_text(before->users[i])).text);
     }
     for (size_t i = 0; kind != COPY_SPLIT && i < after->n_users; i++) {
         if (!has_user(before, after->users[i]))
@@ -247,19 +246,18 @@ void preflight_access(struct copier *c, enum copy_kind kind)
     bool source = authenticates(c, c->source);
     bool target = authenticates(c, c->import->session);
     if (source && !target)
-        check_finding(c->import, FINDING_RISK, "access_gained",
-                      "authentication is enabled only at the source, so the copy would expose the "
-                      "keys: create the users and roles at the target, and run `synod auth enable` "
-                      "there");
-    if (!source && target)
-        check_finding(c->import,
-                      kind == COPY_LIVE    ? FINDING_RISK
-                      : kind == COPY_SPLIT ? FINDING_HAZARD
-                                           : FINDING_WARNING,
-                      "access_lost",
-                      "authentication is enabled only at the target, which will refuse clients "
-                      "that do not log in: give each client a user there before the switch, or "
-                      "run `synod auth disable` there");
+        check_risk(c->import, RISK_ACCESS_GAINED,
+                   "authentication is enabled only at the source, so the copy would expose the "
+                   "keys: create the users and roles at the target, and run `synod auth enable` "
+                   "there");
+    const char *closed = "authentication is enabled only at the target, which will refuse clients "
+                         "that do not log in: give each client a user there before the switch, or "
+                         "run `synod auth disable` there";
+    /* The clients of a plain import are restarted, and can get their logins then. */
+    if (!source && target && kind == COPY_PLAIN)
+        check_finding(c->import, FINDING_WARNING, "access_lost", "%s", closed);
+    else if (!source && target)
+        check_risk(c->import, RISK_ACCESS_LOST, "%s", closed);
     if (!source)
         return;
     Etcdserverpb__AuthUserListResponse *before = list_users(c, c->source, kind);

@@ -3,6 +3,8 @@
 
 #include <stdarg.h>
 
+static constexpr size_t FINDING_BYTES_MAX = 1024;
+
 struct check_name check_name(struct bytes name)
 {
     struct check_name result;
@@ -11,21 +13,14 @@ struct check_name check_name(struct bytes name)
     return result;
 }
 
-void check_finding(struct import *import, enum finding_level level, const char *kind,
-                   const char *format, ...)
+static void report(struct import *import, enum finding_level level, const char *kind,
+                   const char *text)
 {
-    char text[1024];
-    va_list arguments;
-    bool refuses = level == FINDING_PROBLEM || (level == FINDING_RISK && !import->check.force) ||
-                   (level == FINDING_HAZARD && import->check.only);
+    bool refuses = level == FINDING_PROBLEM;
     const char *title = refuses ? "problem" : "warning";
     if (import->code != EXIT_CODE_OK)
         return;
-    va_start(arguments, format);
-    vsnprintf(text, sizeof text, format, arguments);
-    va_end(arguments);
     import->check.problems += refuses;
-    import->check.risks += refuses && level == FINDING_RISK;
     import->check.warnings += !refuses;
     if (import->check.only && import->session->json) {
         struct json json = json_begin();
@@ -42,14 +37,38 @@ void check_finding(struct import *import, enum finding_level level, const char *
     fflush(stdout);
 }
 
+void check_finding(struct import *import, enum finding_level level, const char *kind,
+                   const char *format, ...)
+{
+    char text[FINDING_BYTES_MAX];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    report(import, level, kind, text);
+}
+
+void check_risk(struct import *import, enum risk risk, const char *format, ...)
+{
+    char text[FINDING_BYTES_MAX], with_override[FINDING_BYTES_MAX + 64];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    if (risk_accepted(import, risk)) {
+        report(import, FINDING_WARNING, risk_name(risk), text);
+        return;
+    }
+    snprintf(with_override, sizeof with_override, "%s. To accept this risk, add --accept=%s", text,
+             risk_name(risk));
+    report(import, FINDING_PROBLEM, risk_name(risk), with_override);
+}
+
 bool check_conclude(struct import *import)
 {
     const struct import_check *check = &import->check;
     if (!check->only && check->problems > 0)
-        import_fail(import, EXIT_CODE_FAILED, "nothing was written by this run%s",
-                    check->risks == check->problems && !check->split
-                        ? ". To import anyway, add --force"
-                        : "");
+        import_fail(import, EXIT_CODE_FAILED, "nothing was written by this run");
     return import->code == EXIT_CODE_OK && !check->only;
 }
 

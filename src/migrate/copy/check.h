@@ -3,15 +3,13 @@
 #ifndef SYNOD_MIGRATE_COPY_CHECK_H
 #define SYNOD_MIGRATE_COPY_CHECK_H
 
-#include "migrate/copy/progress.h"
+#include "migrate/copy/risk.h"
 
 #define CHECK_DIFFERENCES_SHOWN 20u
 
 enum finding_level {
     FINDING_WARNING, /* the import works, and harms no client */
-    FINDING_HAZARD,  /* a split may harm clients: it only warns, but its --check fails */
-    FINDING_RISK,    /* data or access would be lost or exposed: refused without --force */
-    FINDING_PROBLEM, /* the import would fail */
+    FINDING_PROBLEM, /* it fails --check, and stops the run */
 };
 
 /* A key or a path for a finding: quoted, escaped, and cut if it is long. */
@@ -23,6 +21,9 @@ struct check_name check_name(struct bytes name);
 /* `kind` is one word for JSON. The text names the cause and a remedy. */
 void check_finding(struct import *import, enum finding_level level, const char *kind,
                    const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* A problem, or a warning if the operator has accepted this kind of risk. */
+void check_risk(struct import *import, enum risk risk, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 /* Call it after the checks, and before the first write. Returns whether the copy may begin, which
  * it never may with --check. */
 bool check_conclude(struct import *import);

@@ -93,11 +93,6 @@ const char *check_target_name(const struct import *import)
     return import->check.split ? "the target" : "this cluster";
 }
 
-static enum finding_level misfit(const struct import *import)
-{
-    return import->check.split ? FINDING_HAZARD : FINDING_PROBLEM;
-}
-
 void check_disks(struct import *import, const ProtobufCMessage *health, const char *cluster)
 {
     json_t *document = status_parse(health);
@@ -118,7 +113,7 @@ static void check_quota(struct import *import, uint64_t bytes)
     if (space.quota == 0 || bytes == 0)
         return;
     if (space.alarm)
-        check_finding(import, misfit(import), "quota",
+        check_finding(import, FINDING_PROBLEM, "quota",
                       "%s refuses writes because of a NOSPACE alarm: once its quota has space, run "
                       "`synod alarm disarm` there",
                       check_target_name(import));
@@ -133,7 +128,7 @@ static void check_quota(struct import *import, uint64_t bytes)
     if (!import->check.split)
         usable = quarters > 0 ? space.own_quota / 4 * quarters : space.own_quota;
     check_finding(
-        import, (import->replaces ? bytes : total) > usable ? misfit(import) : FINDING_WARNING,
+        import, (import->replaces ? bytes : total) > usable ? FINDING_PROBLEM : FINDING_WARNING,
         "quota",
         "the data needs about %s, and %s of %s's quota of %s is free%s: start "
         "all members with --quota-backend-bytes %" PRIu64,
@@ -148,12 +143,12 @@ static void check_largest(struct import *import, uint64_t bytes, struct bytes na
     uint64_t advised = min_u64((bytes / REQUEST_STEP + 2) * REQUEST_STEP, REQUEST_BYTES_MAX);
     struct check_name largest = check_name(name);
     if (bytes > REQUEST_BYTES_MAX)
-        check_finding(import, misfit(import), "request_size",
+        check_finding(import, FINDING_PROBLEM, "request_size",
                       "%s needs a request of %" PRIu64 " bytes, and no member accepts more than "
                       "32 MiB: shrink or delete it at the source",
                       largest.text, bytes);
     else if (limits != NULL && bytes > limits->request_bytes)
-        check_finding(import, misfit(import), "request_size",
+        check_finding(import, FINDING_PROBLEM, "request_size",
                       "%s needs a request of %" PRIu64 " bytes, and %s accepts %" PRIu64
                       ": start all members with --max-request-bytes %" PRIu64,
                       largest.text, bytes, check_target_name(import), limits->request_bytes,

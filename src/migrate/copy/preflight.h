@@ -10,7 +10,7 @@
 enum copy_kind {
     COPY_PLAIN, /* the operator moves the clients, and can change their settings meanwhile */
     COPY_LIVE,  /* running clients are switched, which cannot be undone */
-    COPY_SPLIT, /* the same for a prefix; it has no --force */
+    COPY_SPLIT, /* the same for a prefix */
 };
 
 /* access.c: who would lose or gain access to the copier's range. */

@@ -6,12 +6,11 @@
 
 /* See check.h. */
 struct import_check {
-    bool only;     /* --check */
-    bool force;    /* --force */
-    bool split;    /* it has no --force, and only warns of sizes */
-    bool compares; /* the target is filled, so --check compares it with the source */
+    bool only;         /* --check */
+    bool split;        /* `synod shard`, whose --endpoints name the source */
+    bool compares;     /* the target is filled, so --check compares it with the source */
+    uint32_t accepted; /* --accept: one bit for each `enum risk` */
     uint64_t problems;
-    uint64_t risks; /* of those, the ones that --force would pass */
     uint64_t warnings;
     uint64_t compared;
     uint64_t differences;

@@ -1,5 +1,4 @@
-/* Looks for what a split would do to the prefix's clients (mover.h), and asks the operator. A split
- * only warns of these findings, because it cannot know all proxies and clients. */
+/* Looks for what a split would do to the prefix's clients (mover.h), and asks the operator. */
 #include "migrate/copy/guard.h"
 #include "migrate/copy/preflight.h"
 #include "migrate/shard/mover.h"
@@ -27,10 +26,10 @@ void mover_check_local_keys(struct mover *m)
         for (size_t i = 0; i < m->local_keys_count; i++)
             found |= bytes_equal(needed[k], bytes_pb(m->local_keys[i]));
         if (!found)
-            check_finding(&m->import, FINDING_HAZARD, "local_keys",
-                          "a Kubernetes API server also needs --local %.*s; to add it, run the "
-                          "command again with all --local keys",
-                          (int)needed[k].size, (const char *)needed[k].data);
+            check_risk(&m->import, RISK_LOCAL_KEYS,
+                       "a Kubernetes API server also needs --local %.*s; to add it, run the "
+                       "command again with all --local keys",
+                       (int)needed[k].size, (const char *)needed[k].data);
     }
 }
 
@@ -66,11 +65,11 @@ static void check_direct_clients(struct mover *m)
     request.observe = false;
     struct check_name later = guard_ask_members(m->source, &request, take_direct, &list);
     if (list.size > 0)
-        check_finding(&m->import, FINDING_HAZARD, "direct_clients",
-                      "these clients use the prefix directly, and will get errors unless they use "
-                      "libsynod or a synod command other than make-mirror: %s%s. Move them to "
-                      "`synod proxy --prefix`",
-                      names + 2, list.truncated ? "..." : "");
+        check_risk(&m->import, RISK_DIRECT_CLIENTS,
+                   "these clients use the prefix directly, and will get errors unless they use "
+                   "libsynod or a synod command other than make-mirror: %s%s. Move them to "
+                   "`synod proxy --prefix`",
+                   names + 2, list.truncated ? "..." : "");
     if (silent.text[0] != '\0' || later.text[0] != '\0')
         check_finding(&m->import, FINDING_WARNING, "not_checked",
                       "the source's member %s is unreachable, so its direct clients are unknown",
@@ -86,26 +85,26 @@ static void check_credentials(struct mover *m)
     Synod__V1__ShardRecord locate = mover_record(m);
     struct session proxy;
     if (m->source->endpoints[0].url.tls && !m->target->endpoints[0].url.tls)
-        check_finding(&m->import, FINDING_HAZARD, "tls",
-                      "the source has TLS, so its proxies and clients ignore a target without: "
-                      "give the target certificates from the same CA");
+        check_risk(&m->import, RISK_TLS,
+                   "the source has TLS, so its proxies and clients ignore a target without: "
+                   "give the target certificates from the same CA");
     if (!mover_good(m) || shard_open_target(&proxy, m->import.options, m->endpoints,
                                             &m->source->login, true) != EXIT_CODE_OK)
         return;
     enum exit_code code = session_try(&proxy, &rpc_shard_locate, &locate.base);
     const struct grpc_status *status = &proxy.rpc.status;
     if (status->error == ERROR_PASSWORD_WRONG)
-        check_finding(&m->import, FINDING_HAZARD, "password",
-                      "the target refuses the source's password of %s, so its clients' passwords "
-                      "may differ too: create the target with `synod init --like`, or set them "
-                      "with `synod user passwd`",
-                      check_name(bytes_text(m->source->login.name)).text);
+        check_risk(&m->import, RISK_PASSWORD,
+                   "the target refuses the source's password of %s, so its clients' passwords "
+                   "may differ too: create the target with `synod init --like`, or set them "
+                   "with `synod user passwd`",
+                   check_name(bytes_text(m->source->login.name)).text);
     else if (code != EXIT_CODE_OK && m->target->endpoints[0].url.tls)
-        check_finding(&m->import, FINDING_HAZARD, "tls",
-                      "the source's CA and client certificate do not work at the target (%s): "
-                      "create the target with `synod init --like`, or give the proxies, and this "
-                      "command's --cacert, a file with both CAs",
-                      status->message);
+        check_risk(&m->import, RISK_TLS,
+                   "the source's CA and client certificate do not work at the target (%s): "
+                   "create the target with `synod init --like`, or give the proxies, and this "
+                   "command's --cacert, a file with both CAs",
+                   status->message);
     session_release(&proxy);
 }
 

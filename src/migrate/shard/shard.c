@@ -94,12 +94,16 @@ static enum exit_code with_target(struct session *source, const struct options *
     }
     struct session target;
     struct mover mover;
-    enum exit_code code = shard_open_target(&target, options, endpoints, &source->login, false);
+    uint32_t accepted;
+    enum exit_code code = risk_read_accepted(options, &accepted);
+    if (code == EXIT_CODE_OK)
+        code = shard_open_target(&target, options, endpoints, &source->login, false);
     if (code != EXIT_CODE_OK)
         return code;
     source->command = "shard: the source";
     mover_init(&mover, options, source, &target, prefix);
     mover.import.check.split = true;
+    mover.import.check.accepted = accepted;
     mover.import.check.only = options_bool(options, "check");
     mover_identify(&mover, false);
     code =

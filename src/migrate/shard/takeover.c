@@ -303,12 +303,15 @@ enum exit_code shard_import_live(struct session *target, const struct options *o
         return usage_error(options, "--once does not apply to --live, which switches by itself");
     if (options_bool(options, "abort") && options_bool(options, "check"))
         return usage_error(options, "--check writes nothing, so it cannot be used with --abort");
-    enum exit_code code = copying_open(&source, options, "source", "import: the source");
+    uint32_t accepted;
+    enum exit_code code = risk_read_accepted(options, &accepted);
+    if (code == EXIT_CODE_OK)
+        code = copying_open(&source, options, "source", "import: the source");
     if (code != EXIT_CODE_OK)
         return code;
     mover_init(&mover, options, &source, target, "");
     mover.import.check.only = options_bool(options, "check");
-    mover.import.check.force = options_bool(options, "force");
+    mover.import.check.accepted = accepted;
     mover_identify(&mover, true);
     if (mover.import.check.only)
         code = only_check(&mover);

@@ -179,10 +179,10 @@ static void check_stopped(const struct files *f)
         more = keyspace_prev(&log);
     long process = more ? find_writing_process(path_of(&log)) : 0;
     if (process != 0)
-        check_finding(f->graft->import, FINDING_RISK, "source_running",
-                      "process %ld still has %s open, so ZooKeeper's later writes would stay "
-                      "behind: stop all of its servers first, or import from HOST:PORT",
-                      process, path_of(&log));
+        check_risk(f->graft->import, RISK_SOURCE_RUNNING,
+                   "process %ld still has %s open, so ZooKeeper's later writes would stay "
+                   "behind: stop all of its servers first, or import from HOST:PORT",
+                   process, path_of(&log));
 }
 
 static void on_node(void *owner, const struct znode_op *op)

@@ -202,15 +202,22 @@ static void report(const struct survey *s, const struct tally *tally, enum findi
                       tally->count, tally->count == 1 ? "" : "s", tally->first.text, remedy);
 }
 
+static void report_risk(const struct survey *s, const struct tally *tally, enum risk risk,
+                        const char *what, const char *remedy)
+{
+    if (tally->count > 0)
+        check_risk(s->import, risk, "%s (%" PRIu64 " node%s, such as %s): %s", what, tally->count,
+                   tally->count == 1 ? "" : "s", tally->first.text, remedy);
+}
+
 /* Whether the members offer SASL or TLS is not asked: an import from files often runs before their
  * ZooKeeper ports have the final settings. */
 static void report_access(const struct survey *s)
 {
     struct import *import = s->import;
-    enum finding_level risk = import->check.compares ? FINDING_WARNING : FINDING_RISK;
-    report(s, &s->unknown_scheme, risk, "acl_scheme",
-           "ACLs use a custom scheme, whose clients lose their access",
-           "change these ACLs to digest, ip, sasl or x509 at the source");
+    report_risk(s, &s->unknown_scheme, RISK_ACL_SCHEME,
+                "ACLs use a custom scheme, whose clients lose their access",
+                "change these ACLs to digest, ip, sasl or x509 at the source");
     report(s, &s->sasl, FINDING_WARNING, "acl_sasl", "ACLs name SASL users",
            "they keep their access only if the members run with --zoo-cfg and ZooKeeper's JAAS "
            "file");
@@ -228,11 +235,11 @@ static void report_access(const struct survey *s)
                       "USER:PASSWORD`: give each one a user with permission for its paths, or run "
                       "`synod auth disable`");
     else if (!import->session->endpoints[0].url.local) /* a socket does not imply an open port */
-        report(s, &s->restricted, risk, "authentication",
-               "authentication is disabled, so clients of this cluster's etcd port can bypass the "
-               "ACLs",
-               "enable authentication, or block that port and add --force if no other problem "
-               "remains");
+        report_risk(
+            s, &s->restricted, RISK_AUTHENTICATION,
+            "authentication is disabled, so clients of this cluster's etcd port can bypass the "
+            "ACLs",
+            "enable authentication, or block that port");
 }
 
 static void report_all(const struct survey *s)

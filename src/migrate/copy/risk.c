@@ -1,0 +1,60 @@
+/* The kinds of risk, and the flag --accept (risk.h). */
+#include "migrate/copy/risk.h"
+
+static const struct {
+    const char *name;
+    bool precedes_copy; /* it is only a warning when --check compares a finished copy */
+} risks[RISK_COUNT] = {
+    [RISK_ACCESS_GAINED] = {"access_gained"},
+    [RISK_ACCESS_LOST] = {"access_lost"},
+    [RISK_ACL_SCHEME] = {"acl_scheme", .precedes_copy = true},
+    [RISK_AUTHENTICATION] = {"authentication", .precedes_copy = true},
+    [RISK_DIRECT_CLIENTS] = {"direct_clients"},
+    [RISK_HIDDEN_KEYS] = {"hidden_keys", .precedes_copy = true},
+    [RISK_LOCAL_KEYS] = {"local_keys"},
+    [RISK_PASSWORD] = {"password"},
+    [RISK_SOURCE_RUNNING] = {"source_running"},
+    [RISK_STREAMS] = {"streams"},
+    [RISK_TLS] = {"tls"},
+};
+static_assert(RISK_COUNT <= 32, "import_check.accepted has one bit for each kind");
+
+const char *risk_name(enum risk risk)
+{
+    return risks[risk].name;
+}
+
+bool risk_accepted(const struct import *import, enum risk risk)
+{
+    if (import->check.compares && risks[risk].precedes_copy)
+        return true;
+    return (import->check.accepted & (1U << risk)) != 0;
+}
+
+static enum exit_code refuse_kind(const struct options *options, const char *kind)
+{
+    char names[400];
+    struct text list = text_of(names, sizeof names);
+    for (size_t risk = 0; risk < RISK_COUNT; risk++)
+        text_print(&list, "%s%s", risk > 0 ? ", " : "", risks[risk].name);
+    return usage_error(options,
+                       "--accept: \"%s\" is not a kind of risk. --check names the kinds that "
+                       "apply, from these: %s",
+                       kind, names);
+}
+
+enum exit_code risk_read_accepted(const struct options *options, uint32_t *ret_accepted)
+{
+    size_t count;
+    const char *const *kinds = options_list(options, "accept", &count);
+    *ret_accepted = 0;
+    for (size_t i = 0; i < count; i++) {
+        size_t risk = 0;
+        while (risk < RISK_COUNT && strcmp(kinds[i], risks[risk].name) != 0)
+            risk++;
+        if (risk == RISK_COUNT)
+            return refuse_kind(options, kinds[i]);
+        *ret_accepted |= 1U << risk;
+    }
+    return EXIT_CODE_OK;
+}
