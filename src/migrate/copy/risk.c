@@ -7,15 +7,24 @@ static const struct {
 } risks[RISK_COUNT] = {
     [RISK_ACCESS_GAINED] = {"access_gained"},
     [RISK_ACCESS_LOST] = {"access_lost"},
+    [RISK_ACCESS_UNKNOWN] = {"access_unknown"},
     [RISK_ACL_SCHEME] = {"acl_scheme", .precedes_copy = true},
+    [RISK_ACL_SKIPPED] = {"acl_skipped", .precedes_copy = true},
     [RISK_AUTHENTICATION] = {"authentication", .precedes_copy = true},
     [RISK_DIRECT_CLIENTS] = {"direct_clients"},
+    [RISK_EXTERNAL_SERVICES] = {"external_services", .precedes_copy = true},
+    [RISK_HELD_LOCKS] = {"held_locks"},
     [RISK_HIDDEN_KEYS] = {"hidden_keys", .precedes_copy = true},
     [RISK_LOCAL_KEYS] = {"local_keys"},
+    [RISK_OLDER_FILES] = {"older_files"},
     [RISK_PASSWORD] = {"password"},
+    [RISK_PREPARED_QUERIES] = {"prepared_queries", .precedes_copy = true},
+    [RISK_SOURCE_REPLACED] = {"source_replaced"},
     [RISK_SOURCE_RUNNING] = {"source_running"},
+    [RISK_STAYS_BEHIND] = {"stays_behind"},
     [RISK_STREAMS] = {"streams"},
     [RISK_TLS] = {"tls"},
+    [RISK_UNVERIFIED_FILES] = {"unverified_files", .precedes_copy = true},
 };
 static_assert(RISK_COUNT <= 32, "import_check.accepted has one bit for each kind");
 
