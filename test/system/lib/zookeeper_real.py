@@ -12,7 +12,7 @@ AS_SHIPPED = ["-XX:+UseG1GC", "-Xmx1000m"]  # by zkServer.sh
 
 @functools.cache
 def classpath():
-    folder = foreign.make("zookeeper", ["mvn", "java"], "cmp -s pom.xml lib/pom.xml || (mvn -q -B "
+    folder = foreign.make("zookeeper", ["mvn", "java"], "cmp -s pom.xml lib/pom.xml || (rm -rf lib && mvn -q -B "
                           "dependency:copy-dependencies -DoutputDirectory=lib && cp pom.xml lib)")
     return f"{folder}:{folder}/lib/*"
 

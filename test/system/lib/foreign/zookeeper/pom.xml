@@ -7,7 +7,7 @@
     <dependency>
       <groupId>org.apache.zookeeper</groupId>
       <artifactId>zookeeper</artifactId>
-      <version>3.9.4</version>
+      <version>3.9.7</version>
     </dependency>
     <dependency>
       <groupId>io.dropwizard.metrics</groupId>
