@@ -74,6 +74,8 @@ enum status agent_metrics_open(struct agent *agent, struct text *error)
         return STATUS_INVALID;
     }
     int failed = page_server_open(&server, &agent->probes.net, &at, find_page, agent);
+    server.hosts = agent->config.hosts.of;
+    server.hosts_count = agent->config.hosts.count;
     if (failed == 0)
         return STATUS_OK;
     text_print(error, "cannot listen on %s: %s; change --listen-metrics-url", url,

@@ -74,7 +74,7 @@ static void write_all(struct http_pages *pages, struct buffer *out)
 
 static void metrics(struct call *call, const struct route_request *request)
 {
-    http_respond_metrics(call, request->owner, write_all);
+    http_respond_metrics(call, request, write_all);
 }
 
 static void health(struct call *call, const struct route_request *request)

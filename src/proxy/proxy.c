@@ -203,6 +203,8 @@ static enum status open_front(struct proxy *proxy, struct text *error)
         .api = &proxy_api,
         .client_urls = config->advertised.of,
         .client_urls_count = (uint32_t)config->advertised.count,
+        .hosts = config->hosts.of,
+        .hosts_count = config->hosts.count,
         .listen_urls = proxy->listen_urls,
         .listen_urls_count = count,
         .pages_urls_count = (uint32_t)config->listen_metrics.count,

@@ -30,6 +30,7 @@ struct proxy_config {
     struct proxy_urls listen;
     struct proxy_urls listen_metrics;
     struct proxy_urls advertised;
+    struct proxy_urls hosts;           /* further names that browsers may use */
     struct net_tls_config clients_tls; /* without a certificate: no TLS */
     uint64_t request_bytes_max;
     uint32_t streams_max;           /* of one client connection */

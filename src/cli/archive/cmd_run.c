@@ -35,6 +35,8 @@ static const struct option flags[] = {
      .help = "write without --key-file; the archive then exposes all data and credentials"},
     {"listen-metrics-url", OPTION_STRING, .group = "Monitoring", .hint = "URL",
      .help = "serve /metrics and /livez at this http:// URL"},
+    {"host-whitelist", OPTION_LIST, .hint = "HOST,...",
+     .help = "names that browsers may use for /metrics, besides localhost and IP addresses"},
     {"log-format", OPTION_STRING, .preset = "json", .hint = "FORMAT", .choice = log_format_choice,
      .help = "format of log lines"},
     {.name = NULL},
@@ -148,6 +150,7 @@ static enum exit_code serve_metrics(struct process *process, const struct option
         net_address_resolve(&address, found, &count) != 0
             ? UV_EAI_NONAME
             : page_server_open(&process->pages, net, &found[0], archiver_page, &process->archiver);
+    process->pages.hosts = options_list(options, "host-whitelist", &process->pages.hosts_count);
     if (error != 0)
         print_safely(stderr, "synod archive run: cannot listen on %s: %s\n", url,
                      uv_strerror(error));

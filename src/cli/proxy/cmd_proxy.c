@@ -63,6 +63,9 @@ static const struct option flags[] = {
      .help = "allowed cipher suites (default: a secure set)"},
     {"listen-metrics-urls", OPTION_LIST, .group = "Monitoring", .hint = "URL,...",
      .help = "additional URLs that serve only health checks and metrics"},
+    {"host-whitelist", OPTION_LIST, .hint = "HOST,...",
+     .help = "names that browsers may use for the proxy, besides localhost, IP addresses and those "
+             "in --advertise-client-urls"},
     {"log-level", OPTION_STRING, .preset = "info", .hint = "LEVEL", .choice = log_level_choice,
      .help = "the least severe messages to log"},
     {"log-format", OPTION_STRING, .preset = "json", .hint = "FORMAT", .choice = log_format_choice,
@@ -132,6 +135,7 @@ static struct proxy_config config_of(const struct options *options, struct proce
         .listen = urls_of(options, "listen-client-urls"),
         .listen_metrics = urls_of(options, "listen-metrics-urls"),
         .advertised = advertised.count > 0 ? advertised : urls_of(options, "listen-client-urls"),
+        .hosts = urls_of(options, "host-whitelist"),
         .clients_tls = {.certificate = options_file(options, "cert-file"),
                         .key = options_file(options, "key-file"),
                         .trusted = trusted,

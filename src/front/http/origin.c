@@ -137,10 +137,9 @@ static bool resembles_browser(const struct route_request *request)
 
 /* A GET has no Origin unless a script of another origin wants its response. Sec-Fetch-Site is sent
  * only to TLS and loopback URLs, so a rebound page's GET has only weaker signs. */
-static bool browser_allowed(const struct call *call, const struct route_request *request)
+bool http_browser_allowed(const struct front_config *config, bool secure,
+                          const struct route_request *request)
 {
-    const struct front_config *config = &call->front->config;
-    bool secure = call->stream.session->secure;
     struct bytes host;
     struct bytes value;
     (void)http_header_value(request, "Host", &host);
@@ -163,11 +162,9 @@ static bool browser_allowed(const struct call *call, const struct route_request 
 
 bool http_admit_browser(struct call *call, const struct route_request *request)
 {
-    bool allowed = browser_allowed(call, request);
+    bool allowed =
+        http_browser_allowed(&call->front->config, call->stream.session->secure, request);
     if (!allowed)
-        http_respond_text(call, 403,
-                          "Synod refuses browser requests from other sites or under unknown host "
-                          "names. Open this member by its IP address, or add its host name to "
-                          "--host-whitelist.\n");
+        http_respond_text(call, 403, HTTP_BROWSER_REFUSAL);
     return allowed;
 }

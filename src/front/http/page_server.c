@@ -1,5 +1,6 @@
 #include "front/http/page_server.h"
 
+#include "front/http/origin.h"
 #include "front/http/parser.h"
 
 #include <stdio.h>
@@ -46,6 +47,20 @@ static void serve(struct page_connection *v, struct bytes path)
     answer(v, type != NULL ? "200 OK" : "404 Not Found", type != NULL ? type : "text/plain", body);
 }
 
+static bool admits(const struct page_server *server, const struct http_request *request)
+{
+    if (!bytes_is(request->path, "/metrics"))
+        return true;
+    const struct front_config names = {.hosts = server->hosts, .hosts_count = server->hosts_count};
+    struct buffer headers;
+    buffer_init(&headers, server->net->mem, (size_t)2 * HTTP_HEADER_MAX);
+    http_request_headers(request, &headers);
+    bool allowed = http_browser_allowed(&names, false,
+                                        &(struct route_request){.headers = buffer_bytes(&headers)});
+    buffer_release(&headers);
+    return allowed;
+}
+
 static uv_buf_t on_buffer(struct net_stream *stream)
 {
     struct page_connection *v = connection_of(stream);
@@ -65,6 +80,8 @@ static void on_read(struct net_stream *stream, struct bytes bytes)
         answer(v, "400 Bad Request", "text/plain", bytes_text("Send a short HTTP/1.1 request\n"));
     else if (!bytes_equal(request.method, bytes_text("GET")))
         answer(v, "405 Method Not Allowed", "text/plain", bytes_text(""));
+    else if (!admits(v->server, &request))
+        answer(v, "403 Forbidden", "text/plain", bytes_text(HTTP_BROWSER_REFUSAL));
     else
         serve(v, request.path);
 }

@@ -9,6 +9,10 @@
 
 struct page_server { /* all zero: closed */
     union net_handle listener;
+    /* Set these after page_server_open. A browser gets /metrics only under an IP address,
+     * localhost, or one of these names (origin.h). */
+    const char *const *hosts;
+    size_t hosts_count;
 
     /* Private. */
     struct net_loop *net;

@@ -95,7 +95,8 @@ static void debug_vars(struct call *call, const struct route_request *request)
 {
     const struct replica_status *status = front_status(call->front);
     struct buffer body;
-    (void)request;
+    if (!http_admit_browser(call, request))
+        return;
     buffer_init(&body, call->front->mem, PAGE_BYTES_MAX);
     buffer_print(&body, "{\n\"file_descriptor_limit\": %" PRIu64 ",\n", process_descriptors().most);
     buffer_print(&body, "\"raft.status\": {\"id\":\"%" PRIx64 "\",\"term\":%" PRIu64 ",",
@@ -107,19 +108,21 @@ static void debug_vars(struct call *call, const struct route_request *request)
     http_respond_page(call, (struct http_response){200, .type = HTTP_TYPE_JSON}, &body);
 }
 
-void http_respond_metrics(struct call *call, struct http_pages *pages,
+void http_respond_metrics(struct call *call, const struct route_request *request,
                           void (*write)(struct http_pages *pages, struct buffer *out))
 {
     static const char type[] = "text/plain; version=0.0.4; charset=utf-8";
     struct buffer body;
+    if (!http_admit_browser(call, request))
+        return;
     buffer_init(&body, call->front->mem, PAGE_BYTES_MAX);
-    write(pages, &body);
+    write(request->owner, &body);
     http_respond_page(call, (struct http_response){200, .type = type}, &body);
 }
 
 static void metrics(struct call *call, const struct route_request *request)
 {
-    http_respond_metrics(call, request->owner, http_metrics_write);
+    http_respond_metrics(call, request, http_metrics_write);
 }
 
 /* There are no CORS headers, so a browser's preflight request permits nothing. */

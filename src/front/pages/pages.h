@@ -38,8 +38,8 @@ void http_options(struct call *call, const struct route_request *request);
 
 /* The handler for /version. */
 void http_version(struct call *call, const struct route_request *request);
-/* Responds with the metrics that `write` appends. */
-void http_respond_metrics(struct call *call, struct http_pages *pages,
+/* Responds with the metrics that `write` appends, unless a browser fails the host check. */
+void http_respond_metrics(struct call *call, const struct route_request *request,
                           void (*write)(struct http_pages *pages, struct buffer *out));
 /* Appends the metrics of this process. */
 void http_process_metrics(const struct http_pages *pages, struct buffer *out);
