@@ -43,22 +43,25 @@ static enum znode_error read_node(struct znode_connection *c, struct znode_ids i
 }
 
 /* Restores a watch from the client's previous connection, or fires it if the client has missed a
- * change. */
-static void rewatch(struct znode_connection *c, const struct znode_read *read, uint64_t since)
+ * change. As in a live change, a watch is consumed even if the node's ACL hides the event. A
+ * deleted node has no ACL any more, and `exists` shows any client that it is gone. */
+static void rewatch(struct znode_connection *c, const struct znode_read *read, uint64_t since,
+                    struct znode_ids ids, struct znode_effort *effort)
 {
+    const struct machine *machine = replica_machine(c->replica);
     bool children = read->verb == ZNODE_REWATCH_CHILDREN;
     struct znode node;
-    bool exists = znode_get(replica_machine(c->replica), read->path, &node);
+    bool exists = znode_get(machine, read->path, &node);
     enum znode_event event = exists ? ZNODE_CREATED : ZNODE_DELETED;
     bool missed = exists == (read->verb == ZNODE_REWATCH_EXISTS);
     if (exists && !missed) {
         event = children ? ZNODE_CHILDREN_CHANGED : ZNODE_DATA_CHANGED;
         missed = (int64_t)(children ? node.stat.pzxid : node.stat.mzxid) > (int64_t)since;
     }
-    if (missed && znode_user_may_read(c, read->path))
-        c->client->callbacks->on_event(c->client, event, read->path, UINT64_MAX);
-    else
+    if (!missed || !znode_user_may_read(c, read->path))
         (void)znode_watch(c, read->path, children ? ZNODE_WATCH_CHILDREN : ZNODE_WATCH_DATA, 0);
+    else if (!exists || znode_allows(machine, node.acl, ids, ZNODE_MAY_READ, effort))
+        c->client->callbacks->on_event(c->client, event, read->path, UINT64_MAX);
 }
 
 static enum znode_error read_one(struct znode_connection *c, uint64_t since, uint32_t ids,
@@ -67,8 +70,12 @@ static enum znode_error read_one(struct znode_connection *c, uint64_t since, uin
     const struct znode_read *read = &found->read;
     if (c->read_only && znode_needs_round(c, read))
         return ZNODE_NOT_READ_ONLY;
-    if (!znode_affords(effort))
+    if (!znode_affords(effort)) {
+        /* Clients ignore the answer to SetWatches, so an error would lose watches silently. */
+        if (read->verb >= ZNODE_REWATCH_DATA)
+            znode_close(c, ZNODE_CLOSED_WATCHES);
         return ZNODE_BAD_ARGUMENTS;
+    }
     /* Memory for watches is shared, so unauthenticated clients must not exhaust it. */
     const struct users *users = machine_users(replica_machine(c->replica));
     if ((read->verb == ZNODE_ADD_WATCH || read->verb >= ZNODE_REWATCH_DATA) && users->enabled &&
@@ -86,7 +93,7 @@ static enum znode_error read_one(struct znode_connection *c, uint64_t since, uin
     else if (read->verb == ZNODE_ADD_WATCH)
         (void)znode_watch(c, read->path, read->watch, 0);
     else if (read->verb >= ZNODE_REWATCH_DATA)
-        rewatch(c, read, since);
+        rewatch(c, read, since, (struct znode_ids){c->client->ids.items, ids}, effort);
     return ZNODE_OK;
 }
 
