@@ -1,5 +1,5 @@
-/* The Unix socket in the data directory, on which a member with --zoo-cfg serves its whole API. It
- * takes its permissions from the umask, like the member's files. */
+/* The Unix socket in the data directory, on which a member that serves ZooKeeper's clients serves
+ * its whole API. It takes its permissions from the umask, like the member's files. */
 #ifndef SYNOD_MEMBER_API_SOCKET_H
 #define SYNOD_MEMBER_API_SOCKET_H
 

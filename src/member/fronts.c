@@ -179,9 +179,10 @@ static void add_socket(struct local_member *m)
 {
     size_t at = m->config.listen[LISTEN_CLIENT].count;
     if (!api_socket_locate(&m->socket, m->config.directory) || !api_socket_prepare(&m->socket)) {
-        member_warn(m, "error", strerror(errno),
-                    "cannot create the socket " API_SOCKET_NAME " in the data directory; imports, "
-                    "backups and member changes need --listen-client-urls");
+        member_warn(
+            m, "error", strerror(errno),
+            "cannot create the socket " API_SOCKET_NAME " in the data directory; imports, "
+            "backups and member changes need --listen-client-urls, which takes a unix:// URL too");
         api_socket_release(&m->socket);
         return;
     }
@@ -213,6 +214,13 @@ static const char *status_refusal(struct local_member *m)
     return arena_string(&m->arena, bytes_text(line));
 }
 
+static const char *public_socket_url(const struct local_member *m)
+{
+    if (m->socket.url[0] == '\0')
+        return NULL;
+    return m->socket.indirect ? "" : m->socket.url;
+}
+
 static bool open_server(struct local_member *m)
 {
     const struct member_config *c = &m->config;
@@ -233,6 +241,8 @@ static bool open_server(struct local_member *m)
         .hosts_count = c->dashboard_hosts.count,
         .editing = {c->zookeeper.packet_bytes_max, c->consul.value_bytes_max,
                     c->zookeeper.hard_quotas, c->zookeeper.skip_acls},
+        .exposes_protected_znodes = c->exposes_protected_znodes,
+        .socket_url = public_socket_url(m),
         .listen_urls = m->listener_urls,
         .listen_urls_count = m->listeners_count,
         .pages_urls_count = (uint32_t)pages_urls,
@@ -272,12 +282,13 @@ bool fronts_open(struct local_member *m)
 {
     if (m->config.jwt.method != NULL && !open_jwt(m))
         return false;
-    if (m->config.zoo_cfg)
+    if (m->zookeeper != NULL)
         add_socket(m);
     if (!open_server(m))
         return false;
     limit_store_open(m->front, real_world_world(m->real));
     applied_open(m->front, real_world_world(m->real));
+    protected_log_open(m->front, real_world_world(m->real));
     return consul_front_open(m->consul, m->front, &m->error);
 }
 
@@ -303,7 +314,8 @@ void fronts_ready(struct local_member *m)
     const char *url = exposed_url(&m->config);
     if (m->zookeeper != NULL && url != NULL && !machine_users(replica_machine(m->replica))->enabled)
         member_warn(m, "address", url,
-                    "clients of this address bypass all ZooKeeper ACLs: block access to the port, "
+                    "clients of this address can bypass all ZooKeeper ACLs, by an import or by "
+                    "making themselves root: block access to the port, "
                     "set --listen-client-urls to 127.0.0.1 or to https with --client-cert-auth, or "
                     "enable authentication (synod auth --help)");
     if (setup_pending(replica_machine(m->replica)))
@@ -335,6 +347,8 @@ void fronts_close(struct local_member *m, void (*closed)(void *member))
     zookeeper_front_stop(m->zookeeper);
     consul_front_stop(m->consul);
     redis_front_stop(m->redis);
+    if (m->front != NULL)
+        protected_log_close(m->front);
     if (m->front != NULL)
         front_close(m->front, closed, m);
     else

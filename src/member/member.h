@@ -88,11 +88,12 @@ struct member_config {
     bool directory_moved;           /* the operator declares a copied directory current */
     bool force_new_cluster;         /* remove all other members first, as `synod recover` does */
     /* Resize as ZooKeeper does: follow zookeeper.lines, and wait after a removal to be added again.
-     * Also listen on a Unix socket in `directory` (api_socket.h). */
+     */
     bool zoo_cfg;
     /* The operator has not asked for listen[LISTEN_CLIENT]. So it serves only status, health and
      * metrics, unless authentication is enabled. */
     bool status_only;
+    bool exposes_protected_znodes;  /* in backups, to every client of listen[LISTEN_CLIENT] */
     const char *zoo_directories[2]; /* ZooKeeper's dataDir and dataLogDir; either may be NULL */
     bool takes_zoo_port; /* it listens at ZooKeeper's address, so ZooKeeper cannot be running */
     /* Not NULL: this member does not know its host name. It asks its peers for its peer URL, stores

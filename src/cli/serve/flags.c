@@ -57,8 +57,9 @@ const struct option serve_flags[] = {
      .help = "additional URLs for health checks, metrics, and a dashboard that shows no keys and "
              "has no actions"},
     {"host-whitelist", OPTION_LIST, .hint = "HOST,...",
-     .help = "additional host names under which a browser may use the dashboard, Consul's "
-             "API and ZooKeeper's admin server; other clients are not restricted"},
+     .help =
+         "additional host names under which a browser may use the dashboard, /metrics, Consul's "
+         "API and ZooKeeper's admin server; other clients are not restricted"},
     {"snapshot-count", OPTION_NUMBER, .preset = "0", .maximum = INT64_MAX, .hint = "N",
      .rules = OPTION_CLAMP,
      .help = "take a snapshot after N log entries, once the log has also grown by half of the last "
@@ -332,6 +333,9 @@ const struct option serve_flags[] = {
      .help = "digest identity of a super user, which bypasses all ACLs"},
     {"zookeeper-super-x509", OPTION_STRING, .hint = "SUBJECT",
      .help = "certificate subject of a super user, such as CN=admin,O=example"},
+    {"expose-protected-znodes", OPTION_BOOL,
+     .help = "without authentication, give snapshots and archives that contain protected znodes "
+             "to every client of the client URLs; set it only if you have secured those ports"},
     {"zookeeper-read-only", OPTION_BOOL,
      .help = "without a quorum, serve reads to clients that allow it"},
     {"zookeeper-reconfig", OPTION_BOOL,

@@ -31,9 +31,14 @@ bool serve_log_settings_read(struct serve *s)
     config->log_level = level < LOG_ERROR ? (enum log_level)level : LOG_ERROR;
     if (level == COUNT_OF(levels))
         return text_fail(&s->error, "--log-level must be debug, info, warn or error");
-    if (config->log_level > LOG_INFO && !flag_is(s, "audit-log", "none"))
-        return text_fail(&s->error, "--audit-log needs --log-level info or debug, because its "
-                                    "lines are logged at level info");
+    if (config->log_level > LOG_INFO && !flag_is(s, "audit-log", "none")) {
+        bool from_file = options_source(s->options, "audit-log") == OPTION_FROM_CALLER;
+        return text_fail(&s->error,
+                         "%s needs --log-level info or debug, because its lines are logged at "
+                         "level info",
+                         from_file && s->zoo_cfg != NULL ? "audit.enable=true (--audit-log all)"
+                                                         : "--audit-log");
+    }
     if (!flag_is(s, "log-format", "json") && !flag_is(s, "log-format", "console"))
         return text_fail(&s->error, "--log-format must be json or console");
     config->log_format = flag_is(s, "log-format", "json") ? LOG_JSON : LOG_CONSOLE;
@@ -158,6 +163,7 @@ static bool read_fronts(struct serve *s)
     c->choose_front_threads = !options_given(o, "front-threads");
     c->front_threads = (uint32_t)options_number(o, "front-threads");
     c->no_fair_admission = !options_bool(o, "fair-admission");
+    c->exposes_protected_znodes = options_bool(o, "expose-protected-znodes");
     c->no_gateway = !options_bool(o, "enable-grpc-gateway");
     c->audit = flag_is(s, "audit-log", "none")  ? MEMBER_AUDIT_NONE
                : flag_is(s, "audit-log", "all") ? MEMBER_AUDIT_ALL

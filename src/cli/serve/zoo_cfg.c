@@ -585,6 +585,7 @@ static void take_clients(struct zoo_cfg *z)
         made(z, "%" PRId64, connections < 0 ? 0 : connections));
     for (size_t i = 0; i < COUNT_OF(switches); i++)
         set(z, switches[i][1], is_on(z, switches[i][0]) ? "true" : "");
+    set(z, "audit-log", is_on(z, "audit.enable") ? "all" : "");
     set(z, "zookeeper-super-digest", get(z, "DigestAuthenticationProvider.superDigest", ""));
     set(z, "zookeeper-super-x509", get(z, "X509AuthenticationProvider.superUser", ""));
     for (char *rest = made(z, "%s", get(z, "4lw.commands.whitelist", "")); rest != NULL;)

@@ -5,7 +5,9 @@
 #include "backup/backup.h"
 #include "front/etcd/download.h"
 #include "front/etcd/handler.h"
+#include "front/etcd/protected_znodes.h"
 #include "replica/feed.h"
+#include "service/znode/read.h"
 
 #define SNAPSHOTS_MAX 4U
 #define STALL_CHECK_MS 1000
@@ -91,6 +93,10 @@ void backup_stream_begin(struct backup_stream *download, struct call *call,
                          backup_stream_send_fn *send)
 {
     struct front *front = call->front;
+    if (!protected_znodes_visible(call) && znode_any_protected(front_machine(front))) {
+        protected_znodes_refuse(call);
+        return;
+    }
     if (etcd_of(front)->snapshots >= SNAPSHOTS_MAX) {
         call_fail(call, failure_too_many_requests);
         return;

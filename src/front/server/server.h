@@ -198,6 +198,10 @@ struct front_config {
     const char *const *hosts;
     size_t hosts_count;
     struct front_editing editing;
+    bool exposes_protected_znodes; /* to every client of the API, even without authentication */
+    /* Of the data directory's Unix socket. Empty: other processes cannot use it. NULL: no socket.
+     */
+    const char *socket_url;
     /* SCHEME://HOST:PORT, where HOST is an address or localhost; or unix:///path. One address may
      * be listed both with and without TLS. */
     const char *const *listen_urls;

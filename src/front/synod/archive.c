@@ -1,8 +1,8 @@
 /* The service synod.v1.Archive: the log and the snapshots that `synod archive run` stores. Each
  * stream has a feed (replica/feed.h).
  *
- * Invariant: a response is authorized on a state that includes everything in it. Root is checked
- * when a request arrives, and again before its response is sent. */
+ * Invariant: a response is authorized on a state that includes everything in it. The client is
+ * checked when a request arrives, and again before its response is sent. */
 #include "front/synod/internal.h"
 
 #include "monitor/monitor.h"
@@ -115,10 +115,21 @@ static void on_idle(struct timer *timer)
                    "synod: the archive stream was idle for 10 minutes: open a new one");
 }
 
+/* False: the call has failed. */
+static bool may_read_log(struct call *call)
+{
+    bool refused = !protected_znodes_visible(call) && protected_log_is_marked(call->front);
+    if (refused)
+        protected_znodes_refuse(call);
+    return !refused;
+}
+
 /* The feed for a request, opened with the first one. NULL: the call has failed. */
 static struct feed *feed_of(struct call *call, uint64_t slot, feed_done_fn done)
 {
     struct archive_stream *stream = call->state;
+    if (!may_read_log(call))
+        return NULL;
     if (stream == NULL) {
         struct feed *feed = replica_feed_open(call->front->replica, call, done);
         if (feed == NULL) {
@@ -151,7 +162,8 @@ static bool feed_succeeded(struct call *call, enum status status)
 
 static bool may_respond(struct call *call, enum status status)
 {
-    return feed_succeeded(call, status) && call_passes(call, access_method(call));
+    return feed_succeeded(call, status) && call_passes(call, access_method(call)) &&
+           may_read_log(call);
 }
 
 static void call_over(struct call *call)

@@ -68,8 +68,10 @@ static void call_znode_sessions(struct call *call, const void *message)
         return;
     struct reader from = reader_of(page.from);
     struct znode_session session = {.id = read_u64(&from)};
-    bool used = znode_zxid(page.machine) != 0;
-    for (uint64_t last = session.id; used && znode_session_next(page.machine, &session);
+    /* A filter within a protected node would confirm guesses of its children's names. */
+    bool may_filter = protected_znodes_cut(call, page.prefix).size == page.prefix.size;
+    bool lists = may_filter && znode_zxid(page.machine) != 0;
+    for (uint64_t last = session.id; lists && znode_session_next(page.machine, &session);
          last = session.id) {
         struct bytes first = BYTES_EMPTY;
         struct znode_names ephemerals = znode_ephemerals(page.machine, session.id, page.prefix);
@@ -85,7 +87,7 @@ static void call_znode_sessions(struct call *call, const void *message)
         row->timeout_ms = session.timeout_ms;
         row->ephemerals = ephemerals.count;
         (void)znode_names_next(&ephemerals, &first);
-        row->first_ephemeral = message_data(first);
+        row->first_ephemeral = message_data(protected_znodes_cut(call, first));
     }
     reply.sessions = rows;
     call_reply(call, &reply.base);

@@ -3,6 +3,7 @@
 #define SYNOD_FRONT_SYNOD_INTERNAL_H
 
 #include "front/etcd/handler.h"
+#include "front/etcd/protected_znodes.h"
 #include "front/synod/synod.h"
 
 #include <synod_archive.pb-c.h>
@@ -32,5 +33,7 @@ extern const struct method archive_methods[];
 reword_fn stream_reword;
 /* For call_submit: responds with an empty message. Unlike reply_done, it adds no header. */
 void reply_empty(struct call *call, const struct result *result);
+/* May this member's log or snapshots have a protected znode? */
+bool protected_log_is_marked(struct front *front);
 
 #endif

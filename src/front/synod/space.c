@@ -4,6 +4,7 @@
 #include "service/znode/space.h"
 
 #include "front/synod/internal.h"
+#include "service/znode/read.h"
 
 #define SLICE_UNITS 4096
 #define WALKS_MAX 4U
@@ -74,17 +75,32 @@ static void add_remainder(struct measurement *m, struct machine *machine)
     space_add_labelled(walk, "overhead", (struct space_usage){.live = rest});
 }
 
-static bool walk_parts(struct measurement *m, struct machine *machine)
+/* False: the slice has ended before the part. */
+static bool walk_part(struct call *call, struct measurement *m)
+{
+    struct machine *machine = front_machine(call->front);
+    if (parts[m->part].walk == NULL)
+        return store_measure(machine_store(machine), &m->walk);
+    const struct keyspace *rows = machine_keyspace(machine, parts[m->part].keyspace);
+    bool is_tree = parts[m->part].keyspace == KEYSPACE_ZNODES;
+    if (!is_tree || protected_znodes_visible(call) || !znode_any_protected(machine))
+        return parts[m->part].walk(rows, &m->walk);
+    /* The prefixes and their sizes would describe protected nodes. */
+    space_add_labelled(
+        &m->walk, "protected tree",
+        (struct space_usage){.keys = znode_totals(machine).nodes, .live = keyspace_size(rows)});
+    return true;
+}
+
+static bool walk_parts(struct call *call, struct measurement *m)
 {
     while (m->part < COUNT_OF(parts)) {
-        space_walk_fn *walk = parts[m->part].walk;
-        if (walk != NULL ? !walk(machine_keyspace(machine, parts[m->part].keyspace), &m->walk)
-                         : !store_measure(machine_store(machine), &m->walk))
+        if (!walk_part(call, m))
             return false;
         if (++m->part < COUNT_OF(parts))
             space_walk_enter(&m->walk, &parts[m->part].model);
         else
-            add_remainder(m, machine);
+            add_remainder(m, front_machine(call->front));
     }
     return true;
 }
@@ -93,7 +109,7 @@ static void measure_slice(struct call *call)
 {
     struct measurement *m = call->state;
     m->walk.budget = SLICE_UNITS;
-    if (walk_parts(m, front_machine(call->front)) && space_walk_finish(&m->walk, m->limit))
+    if (walk_parts(call, m) && space_walk_finish(&m->walk, m->limit))
         reply_rows(call, m);
     else
         call_wake(call);

@@ -114,6 +114,21 @@ static void list_holders(struct arena *arena, const struct hosts *hosts,
     }
 }
 
+static void cut_protected_paths(const struct call *call, Synod__V1__TopResponse *response)
+{
+    const char *zookeeper = protocol_name(LOAD_ZOOKEEPER);
+    for (size_t i = 0; i < response->n_prefixes; i++) {
+        Synod__V1__Load *row = response->prefixes[i];
+        if (row->protocol == zookeeper)
+            row->name = message_data(protected_znodes_cut(call, message_bytes(row->name)));
+    }
+    for (size_t i = 0; i < response->n_slow; i++) {
+        Synod__V1__SlowRequest *row = response->slow[i];
+        if (row->protocol == zookeeper)
+            row->key = message_data(protected_znodes_cut(call, message_bytes(row->key)));
+    }
+}
+
 static struct bytes own_name(struct front *front)
 {
     uint32_t count;
@@ -146,6 +161,7 @@ static void call_load(struct call *call, const void *message)
     response.prefixes =
         list_busiest(arena, &load->prefixes, limit, window_ms, &response.n_prefixes);
     response.slow = list_slow(arena, load, limit, &response.n_slow);
+    cut_protected_paths(call, &response);
     list_holders(arena, &call->front->hosts, &response);
     /* Listing the load does not add to it. */
     call->meter.operation = NULL;

@@ -5,6 +5,8 @@
  * waits. */
 #include "front/zookeeper/internal.h"
 
+#include "machine/service.h"
+
 #include <openssl/rand.h>
 
 #define WARN_PAUSE_MS 1000
@@ -15,6 +17,7 @@
 #define RESULT_SIZE 96U                      /* of an operation of a multi, without its path */
 #define BEHIND_MAX (2 * ZK_ANSWER_BYTES_MAX) /* events cannot be held back for a slow client */
 #define AUDITED_PATH_MAX 256u
+#define AUDITED_FIELDS_MAX 2816u
 #define XID_PING (-2)
 #define DELAY_CHECKS 8U   /* per session timeout */
 #define STATE_CONNECTED 3 /* in each event */
@@ -162,20 +165,56 @@ static const char *verb_name(uint8_t verb)
     return verb <= ZNODE_CHECK ? verbs[verb] : "multi";
 }
 
-static void audit_oldest(struct zk_client *client, enum grpc_code code)
+/* The names that the client has proved, as in ZooKeeper's audit log: without password hashes. */
+static void describe_identities(struct text *fields, struct znode_ids ids)
+{
+    char space[AUDITED_PATH_MAX];
+    struct text names = text_of(space, sizeof space);
+    for (uint32_t i = 0; i < ids.count; i++) {
+        struct znode_id id = ids.items[i];
+        bool is_stored_form = !bytes_equal(zk_shown_id(id).scheme, id.scheme);
+        if (is_stored_form || bytes_is(id.scheme, "ip") || id.id.size == 0)
+            continue;
+        text_add(&names, names.size > 0 ? " " : "");
+        text_bytes(&names, id.scheme);
+        text_add(&names, ":");
+        text_bytes(&names, bytes_is(id.scheme, "digest") ? zk_user_of(id.id) : id.id);
+    }
+    if (names.size > 0)
+        describe_text(fields, "identities", bytes_of(space, names.size));
+}
+
+/* Writes a line for each operation of the oldest write. `outcomes` is NULL unless it succeeded. */
+static void audit_oldest(struct zk_client *client, enum grpc_code code,
+                         const struct znode_outcome *outcomes)
 {
     struct reader r = reader_of(buffer_bytes(&client->audited));
-    uint8_t verb = read_u8(&r);
-    audit_raw(client->call, verb_name(verb), read_sized(&r), code);
+    for (uint32_t i = 0, count = read_u32(&r); i < count; i++) {
+        char line[AUDITED_FIELDS_MAX];
+        struct text fields = text_of(line, sizeof line);
+        uint8_t verb = read_u8(&r);
+        struct bytes path = read_sized(&r);
+        if (verb == ZNODE_CREATE && outcomes != NULL)
+            path = outcomes[i].path; /* with its sequence number */
+        describe_text(&fields, "command", bytes_text(count > 1 ? "multi" : verb_name(verb)));
+        describe_text(&fields, "name", path);
+        if (count > 1)
+            describe_text(&fields, "operation", bytes_text(verb_name(verb)));
+        describe_identities(&fields, client->znode.ids);
+        audit_fields(client->call, &fields);
+        audit_end(client->call, code);
+    }
     buffer_consume(&client->audited, client->audited.size - reader_left(&r));
 }
 
 static void audit_later(struct zk_client *client, const struct znode_request *request)
 {
-    struct bytes path = request->count > 0 ? request->ops[0].path : BYTES_EMPTY;
-    path.size = path.size < AUDITED_PATH_MAX ? path.size : AUDITED_PATH_MAX;
-    buffer_u8(&client->audited, request->count == 1 ? (uint8_t)request->ops[0].verb : UINT8_MAX);
-    buffer_sized(&client->audited, path);
+    buffer_u32(&client->audited, request->count);
+    for (uint32_t i = 0; i < request->count; i++) {
+        struct bytes path = request->ops[i].path;
+        buffer_u8(&client->audited, (uint8_t)request->ops[i].verb);
+        buffer_sized(&client->audited, bytes_take(&path, AUDITED_PATH_MAX));
+    }
 }
 
 /* Estimates the size of a read's reply. A read between two writes must run between them, even if
@@ -435,7 +474,8 @@ static void on_answer(struct znode_client *znode, const struct znode_answer *ans
         call_unreserve(client->call);
     if (answer->kind == ZNODE_REQUEST_WRITE && client->audited.size > 0) {
         enum znode_error error = answer->written != NULL ? answer->written->error : answer->error;
-        audit_oldest(client, zk_audit_code(error));
+        audit_oldest(client, zk_audit_code(error),
+                     answer->written != NULL ? answer->written->outcomes : NULL);
     }
     if (tag.opcode != JUTE_ERROR && !client->call->finished) {
         zk_write_answer(client->front, answer);
@@ -658,7 +698,7 @@ static void on_over(struct call *call)
     rates_cancel(&client->delay);
     znode_disconnect(&client->znode);
     while (client->audited.size > 0)
-        audit_oldest(client, GRPC_CANCELED);
+        audit_oldest(client, GRPC_CANCELED, NULL);
     zk_sasl_release(client);
     zk_auth_release(client);
     timer_clear(front_timers(client->front->carrier), &client->timer);

@@ -68,6 +68,60 @@ bool znode_allows(const struct machine *machine, uint64_t acl, struct znode_ids 
     return allowed;
 }
 
+/* --- Protected nodes -------------------------------------------------------------------------- */
+
+static bool list_protects(struct reader list)
+{
+    uint32_t public_rights = 0;
+    bool has_hash = false;
+    for (struct znode_acl entry; znode_acl_next(&list, &entry);) {
+        if (is_anyone(&entry.who))
+            public_rights |= entry.rights;
+        has_hash |= bytes_is(entry.who.scheme, "digest");
+    }
+    bool hides_hash = has_hash && (public_rights & ZNODE_MAY_ADMIN) == 0; /* as getACL does */
+    return (public_rights & ZNODE_MAY_READ) == 0 || hides_hash;
+}
+
+bool znode_acl_protects(const struct machine *machine, uint64_t acl)
+{
+    return list_protects(znode_acl_list(machine, acl));
+}
+
+/* An ACL has a row only while a node uses it. */
+bool znode_any_protected(const struct machine *machine)
+{
+    struct znode_key key;
+    (void)znode_key(&key, ZNODE_ROW_ACL, BYTES_EMPTY);
+    for (struct znode_names lists = znode_rows(machine, &key, 0); lists.rows-- > 0;) {
+        if (list_protects(reader_of(lists.row.value)))
+            return true;
+        (void)keyspace_next(&lists.row);
+    }
+    return false;
+}
+
+bool znode_was_protected(const struct machine *machine)
+{
+    return znode_cache(machine)->protects;
+}
+
+struct bytes znode_listable_part(const struct machine *machine, struct bytes top, struct bytes path)
+{
+    struct znode_effort effort = {0};
+    struct znode node;
+    for (size_t slash = top.size > 1 ? top.size : 0; slash + 1 < path.size; slash++) {
+        if (path.data[slash] != '/')
+            continue;
+        struct bytes ancestor = bytes_of(path.data, max_u64(slash, 1));
+        if (!znode_get(machine, ancestor, &node))
+            break;
+        if (!znode_allows(machine, node.acl, (struct znode_ids){0}, ZNODE_MAY_READ, &effort))
+            return bytes_of(path.data, slash + 1);
+    }
+    return path;
+}
+
 /* --- Validation ------------------------------------------------------------------------------- */
 
 /* A digest ID has exactly two parts. As in Java's String.split, trailing colons do not count. */
@@ -160,6 +214,7 @@ bool znode_acl_number(struct edit *e, const struct znode_op *op, struct znode_id
     *ret_acl = ZNODE_ACL_OPEN;
     if (!valid || bytes_equal(bytes_from(buffer_bytes(key), 1), open_list()))
         return valid;
+    znode_cache(e->machine)->protects |= list_protects(reader_of(bytes_from(buffer_bytes(key), 1)));
     struct reader known = znode_row(e->machine, buffer_bytes(key));
     *ret_acl = known.failed ? add_list(e, buffer_bytes(key)) : read_u64(&known);
     return true;

@@ -10,6 +10,7 @@
 struct znode_cache {
     uint64_t zxid; /* a copy of its row */
     bool quotas;   /* false: no quota exists */
+    bool protects; /* see znode_was_protected; not replicated, so no command may depend on it */
 };
 
 static inline struct znode_cache *znode_cache(const struct machine *machine)

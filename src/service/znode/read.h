@@ -80,6 +80,17 @@ bool znode_acl_next(struct reader *list, struct znode_acl *ret_entry);
 /* Returns whether the ACL grants any of these permissions to any of `ids`. */
 bool znode_allows(const struct machine *machine, uint64_t acl, struct znode_ids ids,
                   uint32_t rights, struct znode_effort *effort);
+/* A node is *protected* if ZooKeeper's protocol hides some of it from an anonymous client: its data
+ * and children, or the password hashes in its ACL. */
+bool znode_acl_protects(const struct machine *machine, uint64_t acl);
+/* Is any node protected now? */
+bool znode_any_protected(const struct machine *machine);
+/* Was one in the state that was loaded last, or in a command since? In constant time. */
+bool znode_was_protected(const struct machine *machine);
+/* How much of the path an anonymous client finds by listing children, from its ancestor `top` on:
+ * all of it, or up to the first node that the client may not read. An empty `top` is the root. */
+struct bytes znode_listable_part(const struct machine *machine, struct bytes top,
+                                 struct bytes path);
 /* Call it before each operation. Returns false if the earlier ones have used up the budget. */
 bool znode_affords(struct znode_effort *effort);
 

@@ -215,6 +215,7 @@ static enum status loaded(struct machine *machine, bool backup)
     struct reader row = znode_row(machine, znode_key(&key, ZNODE_ROW_ZXID, BYTES_EMPTY));
     znode_cache(machine)->zxid = read_u64(&row);
     znode_cache(machine)->quotas = znode_children(machine, bytes_text(ZNODE_QUOTA_PATH)).count > 0;
+    znode_cache(machine)->protects |= znode_any_protected(machine);
     bool empty = keyspace_rows(machine->keyspaces[KEYSPACE_ZNODES]) == 0;
     if (!empty && znode_cache(machine)->zxid <= ZXID_FIRST)
         return STATUS_INVALID;

@@ -159,7 +159,8 @@ def explicit_urls(run, check):
     server.flags = [f"listen-client-urls=http://{server.endpoint.replace('127.0.0.1', '0.0.0.0')}",
                     f"advertise-client-urls=http://{server.endpoint}"]
     protect(server.start())
-    check("--listen-client-urls serves everything, and so does the socket", saves(run, server.endpoint) and saves(run, server.socket))
+    check("--listen-client-urls serves the whole API", synod(run, "put", "k", "v", "--endpoints", server.endpoint).returncode == 0)
+    check.equal("but only the socket gives out the protected node", [saves(run, server.endpoint), saves(run, server.socket)], [False, True])
     check("the log warns of that address", "bypass all ZooKeeper ACLs" in Path(f"{server.data}.log").read_text())
     server.kill()
 
