@@ -11,11 +11,13 @@ import json
 import queue
 import types
 import urllib.request
+import uuid
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import cluster
 import etcd_api as api
+import fixture_machine
 import grpc
 import jute
 import resp
@@ -28,6 +30,7 @@ PARTS = ("snapshot", "log")
 ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
 MONTH_S = 30 * 86400
 MONTH_MS = MONTH_S * 1000
+JOB_STREAMS = ("work", "following", "brief")
 EXPIRY_STREAMS = ("expiring", "persisted", "expired")
 ZK_EPHEMERAL, ZK_SEQUENTIAL, ZK_CONTAINER, ZK_TTL = 1, 2, 4, 5
 IMPORT_LEASES = [-(1 << 63) + 0x73796e6f640000 + number for number in range(16)]  # src/store/import_leases.h
@@ -91,9 +94,11 @@ def zookeeper(d: Deployment, member: Member, notes: Notes, session: str) -> Iter
         yield call
 
 
-def consul(member: Member, method: str, path: str, body: Any = None) -> Any:
+def consul(member: Member, method: str, path: str, body: Any = None, agent: str = "") -> Any:
+    """With an agent, the request is sent as the agent of that node sends it."""
     data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-    request = urllib.request.Request(f"http://127.0.0.1:{member.consul_port}/v1/{path}", data, method=method)
+    prefix = f"/v1/synod/node/{agent}" if agent else ""
+    request = urllib.request.Request(f"http://127.0.0.1:{member.consul_port}{prefix}/v1/{path}", data, method=method)
     with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=30) as reply:
         return json.loads(reply.read() or "null")
 
@@ -212,6 +217,27 @@ def write_streams(d: Deployment, part: str, notes: Notes) -> None:
     notes.setdefault("deliveries", []).append([jobs.decode(), held.entry.id, held.token])
 
 
+def write_jobs(d: Deployment, part: str, notes: Notes) -> None:
+    """Guards, workers' errors, follow-up jobs, purged delays, and a last attempt that times out."""
+    one, jobs, following, brief = d.members[0], *(f"{part}.{name}".encode() for name in JOB_STREAMS)
+    holds = [{"key": b"absent", "version": 0}]
+    d.call(one, "Configure", streams.queue(jobs, MONTH_MS, max_deliveries=5, dead=jobs + b".dead"))
+    d.call(one, "Configure", streams.queue(following, MONTH_MS))
+    d.call(one, "Configure", streams.queue(brief, 100, max_deliveries=1))
+    d.call(one, "PublishIf", streams.publishing(jobs, b"handed on", b"failed", b"dead", b"released", b"held", guards=holds, if_last="0-0"))
+    handed_on, failed, dead, released, held = d.call(one, "Take", streams.taking(jobs, count=5)).deliveries
+    d.call(one, "SettleAndPublish", streams.settling([handed_on], next=[streams.publishing(following, b"next")]))
+    d.call(one, "Settle", streams.settling([failed], streams.RETRY, error="try later", ms=MONTH_MS))
+    d.call(one, "Settle", streams.settling([dead], streams.DEAD, error="gave up"))
+    d.call(one, "Settle", streams.settling([released], streams.RELEASE))
+    notes.setdefault("deliveries", []).append([jobs.decode(), held.entry.id, held.token])
+    d.call(one, "Publish", streams.publishing(following, b"purged", delay_ms=MONTH_MS))
+    d.call(one, "PurgeIf", stream=following, delayed=True, guards=holds)
+    d.call(one, "Publish", streams.publishing(brief, b"timed out"))
+    d.call(one, "Take", streams.taking(brief))
+    cluster.wait_until("the last attempt times out", lambda: d.call(one, "Jobs", stream=brief).jobs[0].error, pause=0.2)
+
+
 def write_expiry(d: Deployment, part: str, _: Notes) -> None:
     with redis(d, d.members[0]) as call:
         for command in (*(f"XADD @.{name} 1-1 a b" for name in EXPIRY_STREAMS), f"EXPIRE @.expiring {MONTH_S}",
@@ -261,6 +287,22 @@ def write_consul(d: Deployment, part: str, _: Notes) -> None:
     d.command("user", "token", "add", part, "--description", part, member=one)
 
 
+def write_discovery(d: Deployment, part: str, _: Notes) -> None:
+    """A check's definition, and an agent that fails one service, removes another, and dies."""
+    one, node = d.members[0], part + "-agent"
+    consul(one, "PUT", "catalog/register", {
+        "Node": part + "-declared", "Address": "192.0.2.2", "Service": {"Service": "api"},
+        "Check": {"Name": "declared", "ServiceID": "api", "Definition": {"HTTP": "http://192.0.2.2/health", "Interval": "10s"}}})
+    consul(one, "PUT", "synod/renew", {"ID": str(uuid.uuid5(uuid.NAMESPACE_DNS, node)), "Address": "192.0.2.3"}, agent=node)
+    for service in ("failed", "evicted"):
+        consul(one, "PUT", "agent/service/register", {"ID": service, "Name": "api", "Check": {"CheckID": service, "TTL": "720h"}},
+               agent=node)
+    consul(one, "PUT", "synod/report?check=failed", {"Status": "critical", "Output": "down"}, agent=node)
+    consul(one, "PUT", "synod/deregister?service=evicted", agent=node)
+    cluster.wait_until("the agent's node fails", lambda: all(
+        check["Status"] == "critical" for check in consul(one, "GET", f"health/node/{node}")), pause=0.5)
+
+
 def write_shards(d: Deployment, part: str, _: Notes) -> None:
     """Moves a prefix to a cluster that is not part of the fixture. The snapshot's old copy is dropped."""
     one, target = d.members[0], Deployment(d.run, f"{d.name}-{part}-target", 1, [])
@@ -278,28 +320,6 @@ def write_large(d: Deployment, part: str, _: Notes) -> None:
     for key in LARGE_KEYS:
         if key.startswith(part.encode()):
             overwrite(d, key, large_value("stored"))
-
-
-def write_skipped(d: Deployment, part: str, _: Notes) -> None:
-    """Sends requests that need a higher cluster version, and fail. Release 0.7 logged them without raising the version, and every
-    member skipped them. A replay that applied one would compute another digest than the members have published."""
-    def redis_call(command: str) -> None:
-        with redis(d, one) as call:
-            call(command)
-
-    one = d.members[0]
-    requests: dict[str, Callable[[], Any]] = {
-        "user delete": lambda: d.call(one, "UserDelete", name=part),
-        "lock": lambda: d.call(one, "Lock", name=part.encode(), lease=1),
-        "token add": lambda: d.command("user", "token", "add", part, member=one),
-        "XTRIM": lambda: redis_call(f"XTRIM {part} MAXLEN 0"),
-        "XGROUP": lambda: redis_call(f"XGROUP CREATE {part} readers 0")}
-    for name, request in requests.items():
-        slot = d.applied()
-        with contextlib.suppress(grpc.RpcError, cluster.Failure):
-            request()
-        if d.applied() == slot:
-            raise cluster.Failure(f"{d.name}: the request '{name}' did not enter the log")
 
 
 def write_configuration(d: Deployment, part: str, _: Notes) -> None:
@@ -333,8 +353,8 @@ def write_alarm(d: Deployment, part: str, _: Notes) -> None:
 
 WRITERS = {"users": write_users, "engine": write_engine, "configuration": write_configuration, "learner": write_learner,
            "keys": write_keys, "moments": write_moments, "locks": write_locks, "streams": write_streams, "znodes": write_znodes,
-           "expiry": write_expiry, "consul": write_consul, "shards": write_shards, "large": write_large, "skipped": write_skipped,
-           "alarm": write_alarm}
+           "expiry": write_expiry, "consul": write_consul, "shards": write_shards, "large": write_large, "jobs": write_jobs,
+           "discovery": write_discovery, "machine": fixture_machine.write, "alarm": write_alarm}
 
 
 def read_history(d: Deployment, member: Member, notes: Notes) -> Any:
@@ -396,6 +416,13 @@ def read_streams(d: Deployment, member: Member, _: Notes) -> Any:
                     "consumers": [consumer[:4] for consumer in call(f"XINFO CONSUMERS {name} {group['name']}")],
                     "pending": [[entry, owner, count] for entry, owner, _, count in call(f"XPENDING {name} {group['name']} - + 100")]}
     return found
+
+
+def read_jobs(d: Deployment, member: Member, _: Notes) -> Any:
+    """Leaves out times."""
+    return {f"{part}.{name}": [[job.id, job.state, job.attempts, job.error, job.body, job.letter_id]
+                               for job in d.call(member, "Jobs", stream=f"{part}.{name}".encode()).jobs]
+            for part in PARTS for name in JOB_STREAMS}
 
 
 def read_expiry(d: Deployment, member: Member, _: Notes) -> Any:
@@ -482,10 +509,13 @@ READERS: dict[str, tuple[str, Callable[[Deployment, Member, Notes], Any]]] = {
     "moments": ("moments", lambda d, member, notes: [post(d, member, "/synod/v1/clock/moment", revision=at) for at in notes["moments"]]),
     "locks": ("locks", read_locks),
     "streams": ("streams", read_streams),
+    "jobs": ("jobs", read_jobs),
+    "machine": ("machine", fixture_machine.read),
     "expiry": ("expiry", read_expiry),
     "znodes": ("znodes", read_znodes),
     "sessions": ("znodes", read_sessions),
     "consul": ("consul", read_consul),
+    "discovery": ("discovery", lambda d, member, _: consul(member, "GET", "health/service/api?consistent")),
     "shards": ("shards", read_shards),
     "large": ("large", read_large),
     "imports": ("imports", read_imports),

@@ -38,8 +38,8 @@ class Plan:
     killed: bool = False
     backup: bool = False
     archive: bool = False  # the fixture is an archive of the cluster, instead of its data directories
-    imported: bool = False  # its data comes from `synod import`, and it goes through `synod recover` between the parts
-    low: bool = False  # bootstrapped without compression, and so at cluster version 1
+    imported: bool = False  # its data comes from `synod import`
+    recovered: bool = False  # it goes through `synod recover` between the parts, which raises its revision
     flags: tuple[str, ...] = ()
     keeps_flags: bool = False  # the test opens it with these flags too
 
@@ -52,10 +52,9 @@ FIRST_PLANS = {
     "raft": Plan(3, "raft", ("keys",), backup=True),
     "alarm": Plan(3, "multipaxos", ("keys", "alarm")),
 }
-# The `low` plans stay below the highest cluster version, so that a rise would show.
 PLANS = {
-    "keys": Plan(1, "multipaxos", ("keys", "engine", "learner"), backup=True, low=True),
-    "users": Plan(1, "raft", ("users", "keys"), killed=True, low=True),
+    "keys": Plan(1, "multipaxos", ("keys", "engine", "learner"), backup=True),
+    "users": Plan(1, "raft", ("users", "keys"), killed=True),
     "one": Plan(1, "multipaxos", SERVICES, backup=True),
     "multipaxos-killed": Plan(3, "multipaxos", (*SERVICES, "engine", "configuration"), killed=True),
     "raft": Plan(3, "raft", SERVICES[1:], backup=True),
@@ -64,18 +63,21 @@ PLANS = {
     "fastpaxos": Plan(3, "fastpaxos", ("keys",)),
     "alarm": Plan(3, "multipaxos", ("keys", "alarm")),
     "imported": Plan(1, "multipaxos", ("keys", "znodes", "consul", "imports"), backup=True, imported=True),
-    "skipped": Plan(3, "raft", ("keys", "skipped"), killed=True, low=True),
-    "zstd": Plan(1, "multipaxos", ("keys",), low=True, flags=("--value-compression=on",)),
+    "recovered": Plan(1, "multipaxos", ("locks", "streams", "znodes", "consul"), backup=True, recovered=True),
+    "jobs": Plan(3, "raft", ("keys", "jobs"), killed=True, backup=True),
+    "machine": Plan(1, "multipaxos", ("machine",), killed=True, backup=True),
+    "zstd": Plan(1, "multipaxos", ("keys",), flags=("--value-compression=on",)),
     # With LZ4, its values would exceed the quota.
-    "zstd-quota": Plan(1, "multipaxos", ("large",), low=True, flags=("--value-compression=on", "--quota-backend-bytes=196KiB"),
+    "zstd-quota": Plan(1, "multipaxos", ("large",), flags=("--value-compression=on", "--quota-backend-bytes=196KiB"),
                        keeps_flags=True),
     "uncompressed": Plan(1, "multipaxos", ("large", "uncompressed"), flags=("--value-compression=off",), keeps_flags=True),
-    "consul": Plan(1, "multipaxos", ("keys", "consul"), killed=True, backup=True, low=True),
-    "shards": Plan(1, "raft", ("shards",), backup=True, low=True),
+    "consul": Plan(1, "multipaxos", ("keys", "consul", "discovery"), killed=True, backup=True),
+    "shards": Plan(1, "raft", ("shards",), backup=True),
     "expiry": Plan(1, "raft", ("keys", "expiry"), killed=True, backup=True),
     "archive-expiry": Plan(1, "multipaxos", ("keys", "expiry"), archive=True),
     "archive": Plan(1, "multipaxos", SERVICES, archive=True),
-    "archive-consul": Plan(1, "raft", ("keys", "consul"), archive=True),
+    "archive-consul": Plan(1, "raft", ("keys", "consul", "discovery"), archive=True),
+    "archive-patterns": Plan(1, "multipaxos", ("jobs", "machine"), archive=True),
     "init": Plan(1, "multipaxos", ("init", "applied")),
 }
 
@@ -92,7 +94,7 @@ def import_part(d: Deployment, source: Deployment, part: str) -> None:
     fixture_data.write_znodes(source, part, {})
     d.command("import", origin.endpoint, "--once", *(["--resume"] if part == "log" else []), member=d.members[0])
     d.command("import", "zookeeper", f"127.0.0.1:{origin.zk_port}", "/" + part, "--once", "--digest", f"root:{fixture.PASSWORD}",
-              "--force", member=d.members[0])
+              "--accept=authentication", member=d.members[0])
     fixture_data.consul(origin, "PUT", f"kv/{part}/key", b"imported")
     d.command("import", "consul", f"http://127.0.0.1:{origin.consul_port}", f"--prefix={part}/", member=d.members[0])
     interrupt_import(d, source, fixture_data.UNFINISHED_IMPORTS[fixture_data.PARTS.index(part)])
@@ -190,17 +192,15 @@ def make(run: cluster.Run, version: str, name: str, plan: Plan) -> None:
     notes: fixture_data.Notes = {}
     names = [answer for answer, (feature, _) in fixture_data.READERS.items() if feature in plan.features]
     write = functools.partial(write_part, d, notes=notes)
-    if plan.imported:
+    if plan.imported or plan.recovered:
         names = [answer for answer in names if answer not in ("history", "sessions")]
+    if plan.imported:
         write = functools.partial(import_part, d, Deployment(run, d.name + "-source", 1, d.features))
-    if plan.low:
-        d.start(f"--engine={plan.engine}", "--value-compression=off")
-        d.stop()
     d.start(f"--engine={plan.engine}", *plan.flags, fixture.FREQUENT_SNAPSHOTS)
     write("snapshot")
     d.await_snapshots()
     d.stop()
-    if plan.imported:
+    if plan.recovered:
         d.command("recover", "--force", d.members[0].data)
     d.start(f"--engine={plan.engine}", *plan.flags, fixture.NO_SNAPSHOT)
     if plan.archive:

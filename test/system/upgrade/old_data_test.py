@@ -2,7 +2,7 @@
 """Data directories, backups and archives of earlier releases open whole, take writes, and survive restarts.
 
 Every member must give the answers that the program which wrote the fixture gave. The cluster version must rise to the floor,
-and the file formats must stay as they are. make_fixtures.py writes the fixtures in test/system/data/.
+and the file formats must be those of the previous release. make_fixtures.py writes the fixtures in test/system/data/.
 A fixture that names flags is opened with them, and keeps its compression.
 A directory of `synod init` keeps its CAs, passwords and keys, and still manages its cluster (fixture_init.py).
 """
@@ -23,11 +23,13 @@ import cluster
 import fixture
 import fixture_data
 import fixture_init
+import fixture_machine
 import grpc
 import jute
 from fixture import Deployment
 
 FLOOR = 10  # the newest cluster version of the previous release
+FLOOR_FORMATS = {"cluster version": [FLOOR], "log": [2]}
 AT_ONCE = 6  # fixtures; most of their time is spent waiting for elections
 NEW_FIELDS = r"/locks/locks/\d+/(clients|holders)|/streams/[^/]+/description/last_id"  # of responses, from 0.8 on
 
@@ -98,6 +100,10 @@ def continue_work(d: Deployment, notes: fixture_data.Notes) -> None:
         rewrite_large_values(d)
     if "imports" in d.features:
         finish_imports(d)
+    if "machine" in d.features:
+        commands = fixture_machine.run_replica(d, one)
+        require_equal("the machine's commands", fixture_machine.run_replica(d, one, "new 1", "snapshot", "new 2"),
+                      [*commands, "new 1", "new 2"])
     for alarm in d.call(one, "Alarm").alarms:
         d.call(one, "Alarm", action=2, memberID=alarm.memberID, alarm=alarm.alarm)
     for stream, entry, token in notes.get("deliveries", []):
@@ -146,7 +152,9 @@ def check_directories(d: Deployment, expected: dict[str, Any]) -> None:
     if "uncompressed" in d.features:
         require_uncompressed(d.members[0])
     found = [fixture.formats(member) for member in d.members]
-    require_equal("file formats", found, [formats | {"cluster version": [FLOOR]} for formats in expected.get("formats", found)])
+    for formats in found:
+        formats["log"] = formats["log"][-1:]  # older segments stay until they are trimmed
+    require_equal("file formats", found, [formats | FLOOR_FORMATS for formats in expected.get("formats", found)])
     d.start(*flags)
     compare(d, "after a start from a new snapshot", notes, answers)
 
