@@ -18,6 +18,8 @@ KEYS = """
     get a --no-such-flag
     SYNOD_ENDPOINTS= ETCDCTL_ENDPOINTS={endpoint} SYNOD_TIMEOUT= ETCDCTL_COMMAND_TIMEOUT=30s get a
     watch a --rev 2 --prev --count 2 --json
+    history a --json
+    history missing
     del b --prev --json
     del missing
     moment --json
@@ -48,13 +50,22 @@ STREAMS = """
     queue work jobs --drain --backoff 1ms --json -- false
     queue show jobs --json
     queue show --json
+    queue jobs jobs --json
+    queue jobs missing
     queue retry jobs --json
+    queue release jobs 1-1
+    queue remove jobs 1-1
+    queue cancel jobs delayed-1-1
+    queue trim jobs --leave 1 --json
+    queue purge jobs --json
     queue delete jobs --json
     queue show missing
     topic publish news one --json
     topic follow news --all --count 1 --json
     topic set news --max-length 10 --json
     topic show news --json
+    topic trim news --leave 1 --json
+    topic purge news --json
     topic delete news --json
     topic show missing
 """
@@ -90,6 +101,8 @@ MAINTENANCE = """
     compact 2 --json
     compact now
     defrag --json
+    upgrade finish --json
+    upgrade no-such-subcommand
     alarm list --json
     alarm disarm --json
     snapshot save {dir}/saved.db --json
