@@ -43,12 +43,17 @@ static enum exit_code upgrade(struct session *session, const struct options *opt
     if (strcmp(options->arguments[0], "finish") != 0)
         return usage_error(options, "unknown action \"%s\": use finish", options->arguments[0]);
     enum exit_code code = session_try(session, &rpc_finish_upgrade, &request.base);
-    if (code == EXIT_CODE_OK)
-        print_finished(session);
-    else if (session->rpc.status.code == GRPC_UNIMPLEMENTED)
+    const Synod__AgreementResponse *response = session_response(session);
+    /* The previous release answers that its own upgrade is finished. */
+    bool is_older = code == EXIT_CODE_OK && response->cluster_version < CLUSTER_VERSION_LATEST;
+    if (is_older || session->rpc.status.code == GRPC_UNIMPLEMENTED) {
         fputs("synod upgrade: this endpoint is a proxy, or does not run Synod " SYNOD_VERSION
               ": start that release on every member first, and give a member as the endpoint\n",
               stderr);
+        return EXIT_CODE_FAILED;
+    }
+    if (code == EXIT_CODE_OK)
+        print_finished(session);
     else
         session_explain(session, &rpc_finish_upgrade, code);
     return code;

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """A rolling upgrade under load from the last release to this build, the rolling rollback, and the end of the upgrade.
 
-Upgrade and rollback run twice: with etcd clients only, from the lowest cluster version, and then with Redis streams and
+Upgrade and rollback run twice: with etcd clients only, and then with Redis streams and
 ZooKeeper as well. No acknowledged write is lost, no read is stale (verdict.py), no file format changes, and the cluster
 version stays at the floor. In mixed clusters, members of each release recover from an empty disk, and the engine changes.
 After `synod upgrade finish`, the last release refuses to start, and changes nothing.
@@ -27,10 +27,7 @@ from protocol_load import StreamLoad, ZnodeLoad
 from releases import release
 
 IDLE_S = 4  # long enough for the records that a member writes when its log is quiet
-# Its newest cluster version.
-FLOOR = 10
-# The flags with which it keeps a new cluster at version 1.
-BOOTSTRAP = ["--value-compression=off"]
+FLOOR = 10  # the last release's newest cluster version
 
 
 class Upgrade:
@@ -98,9 +95,8 @@ class Upgrade:
     def with_keys(self):
         one, two, three = self.made.members
         self.stop(one)
-        if self.formats["cluster version"] != [1]:
-            raise cluster.Failure(f"the rise to the floor would not show: the old version already has {self.formats}")
-        self.formats["cluster version"] = [FLOOR]
+        if self.formats["cluster version"] != [FLOOR]:
+            raise cluster.Failure(f"the last release does not bootstrap at the floor: {self.formats}")
         self.start(one, "new")
         cluster.wait_until("a new member finds a cluster with old ones healthy", lambda: self.attempt("status")[0] == 0, pause=0.5)
         self.command("member", "engine", "raft")
@@ -145,7 +141,6 @@ class Upgrade:
         for _ in range(2):
             self.expect(0, f"Cluster version: {FLOOR + 1}", "upgrade", "finish")
         self.formats["cluster version"] = [FLOOR + 1]
-        self.formats["log"] = [2]
         if "upgrade finish" in self.attempt("status")[1]:
             raise cluster.Failure("the status still asks to finish the upgrade")
         self.stop(self.made.members[1])
@@ -176,8 +171,8 @@ def cluster_version(run, member):
 
 
 def without_a_voter(run, old):
-    """The cluster rises to the floor while a voter is down. The removal of that voter reaches it, although it is old."""
-    old = [old, "serve", *BOOTSTRAP]
+    """The cluster is upgraded while a voter is down. The removal of that voter reaches it, although it is old."""
+    old = [old, "serve"]
     made = run.cluster(name="absent", server=old).start()
     one, two, three = made.members
     three.stop()
@@ -186,7 +181,7 @@ def without_a_voter(run, old):
     made.server = run.server
     for member in one, two:
         member.start()
-    cluster.wait_until("the cluster reaches the floor", lambda: cluster_version(run, one) == FLOOR, pause=0.2)
+    cluster.wait_until("the upgraded members serve", lambda: cluster_version(run, one) == FLOOR, pause=0.2)
     cluster.wait_until("the removal", lambda: subprocess.run(
         [run.binary, "member", "remove", three.name, "--endpoints", one.endpoint], capture_output=True, check=False).returncode == 0)
     put(one, [b"written-after-the-removal"])
@@ -205,7 +200,7 @@ def without_a_voter(run, old):
 
 def quiet_rollback(run, old, size, killed):
     """All members are rolled back at once, so that no peer can make up for a log that the old version misreads."""
-    old = [old, "serve", *BOOTSTRAP]
+    old = [old, "serve"]
     made = run.cluster(size=size, name=f"quiet-{size}-{killed}", extra=["--snapshot-count", "100"], server=old).start()
     written = set()
 
@@ -216,7 +211,7 @@ def quiet_rollback(run, old, size, killed):
         made.start()
 
     for when, count in (("an idle period", 5), ("a snapshot", 250)):
-        restart([*run.server, *BOOTSTRAP])
+        restart(run.server)
         keys = names(when.encode(), count)
         put(made.members[0], keys)
         written |= keys
@@ -236,7 +231,7 @@ def test(run):
     cluster.side_by_side([lambda: without_a_voter(run, old), *(
         lambda size=size, killed=killed: quiet_rollback(run, old, size, killed) for size in (1, 3) for killed in (False, True))], 300)
     new = run.server
-    run.server = [old, "serve", *BOOTSTRAP]
+    run.server = [old, "serve"]
     made = run.cluster(extra=["--snapshot-count", "100"]).start()
     run.server = new
     endpoints = [(m.name, m.endpoint) for m in made.members]
