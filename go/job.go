@@ -127,9 +127,6 @@ func (j *Job) finish(ctx context.Context, item *synodpb.Settlement) error {
 	cleanup, cancel := withCleanupTime(ctx)
 	defer cancel()
 	_, err := j.settle(cleanup, j.request(item))
-	if item.Outcome == synodpb.Outcome_RELEASE && code(err) == codes.InvalidArgument { // the member runs release 0.7
-		return j.finish(ctx, &synodpb.Settlement{Outcome: synodpb.Outcome_RETRY})
-	}
 	if isGone(err) {
 		return nil
 	}

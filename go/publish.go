@@ -21,8 +21,6 @@ const (
 var (
 	producer     = rand.Text()
 	lastRepeatID atomic.Uint64
-	// Answers in a row from members that can create a queue on a publish. etcd's client uses the members in turn.
-	queueAwareAnswers atomic.Int64
 )
 
 // Entry is a message of a topic, or the content of a job.
@@ -58,10 +56,5 @@ func publish(ctx context.Context, client *clientv3.Client, request *synodpb.Publ
 	response, err := write(ctx, client, func(ctx context.Context) (*synodpb.PublishResponse, error) {
 		return streams(client).Publish(ctx, request)
 	})
-	if response.GetKnowsQueue() {
-		queueAwareAnswers.Add(1)
-	} else {
-		queueAwareAnswers.Store(0)
-	}
 	return response.GetIds(), err
 }

@@ -26,23 +26,7 @@ type Queue struct {
 // Push adds all bodies as jobs, or none, and returns their IDs. A missing queue is created. It retries for at most
 // 60 s, without adding duplicates.
 func (q Queue) Push(ctx context.Context, bodies ...[]byte) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, publishTime)
-	defer cancel()
-	if len(bodies) > 0 && queueAwareAnswers.Load() < int64(len(q.Client.Endpoints())) {
-		if err := q.create(ctx); err != nil {
-			return nil, err
-		}
-	}
 	return publish(ctx, q.Client, &synodpb.PublishRequest{Stream: []byte(q.Name), Queue: true}, bodies)
-}
-
-// create is for members of release 0.7, whose Publish would create a topic. It leaves an existing stream as it is.
-func (q Queue) create(ctx context.Context) error {
-	request := &synodpb.ConfigureRequest{Stream: []byte(q.Name), Settings: &synodpb.Settings{Queue: true}, Partial: true}
-	_, err := write(ctx, q.Client, func(ctx context.Context) (*synodpb.ConfigureResponse, error) {
-		return streams(q.Client).Configure(ctx, request)
-	})
-	return err
 }
 
 // Work runs the handler for one job after another, and extends each job's visibility timeout meanwhile. Call it from
@@ -85,7 +69,7 @@ func (q Queue) take(ctx context.Context) (*synodpb.Delivery, error) {
 	stop := context.AfterFunc(ctx, func() {
 		// etcd's client uses the members in turn, so one of these calls reaches the member that has the Take.
 		for taking.Err() == nil {
-			go q.endTake(request, cancel)
+			go q.endTake(request)
 			time.Sleep(endTakeInterval)
 		}
 	})
@@ -97,10 +81,9 @@ func (q Queue) take(ctx context.Context) (*synodpb.Delivery, error) {
 	return response.Deliveries[0], nil
 }
 
-func (q Queue) endTake(request *synodpb.TakeRequest, cancelTake context.CancelFunc) {
+// endTake ignores a failure, because take repeats it until the wait has ended.
+func (q Queue) endTake(request *synodpb.TakeRequest) {
 	ctx, cancel := context.WithTimeout(q.Client.Ctx(), cleanupTime)
 	defer cancel()
-	if _, err := streams(q.Client).EndTake(ctx, request); code(err) == codes.Unimplemented {
-		cancelTake() // the member runs release 0.7
-	}
+	_, _ = streams(q.Client).EndTake(ctx, request)
 }

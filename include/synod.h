@@ -420,8 +420,7 @@ struct synod_task *synod_arrive(struct synod *client, struct synod_bytes name, u
 /* --- Queues: jobs for one, and topics for all (etcd refuses these) ---------------------------- */
 
 /* Queues and topics are streams. A queue deletes its entries once they are settled, and a topic
- * keeps them. `if_last`, `next`, synod_trim_if and purging delayed entries need cluster version
- * 10. Before that, they are SYNOD_REFUSED with the gRPC code 9 (12 from release 0.7). */
+ * keeps them. */
 
 /* Creates a queue, unless the name is in use. For the last 1,024 such names, this client's
  * synod_publish then acts as synod_push, so a deleted queue does not come back as a topic. */
@@ -513,9 +512,7 @@ struct synod_settlement {
     enum synod_outcome outcome;
     int64_t retry_ms;
     const struct synod_transaction *transaction;
-    /* Why the attempt failed; or NULL. Its beginning is stored with the job, from cluster version
-     * 10 on. */
-    const char *error;
+    const char *error; /* why the attempt failed, or NULL; its beginning is stored with the job */
     const struct synod_batch *next; /* added in the same step; at most 16, without conditions */
     size_t next_count;
 };

@@ -29,7 +29,6 @@ const members = (env.SYNOD_ENDPOINTS || "127.0.0.1:2379").split(",")
 const [, name, password] = env.SYNOD_USER?.match(/^([^:]*):(.*)$/) ?? [];
 const INVALID = 3, NOT_FOUND = 5, ABORTED = 10, UNAUTHENTICATED = 16; // gRPC's codes
 const TRANSIENT = [1, 2, 4, 8, 13, 14, 15, UNAUTHENTICATED];
-const RELEASE = 4; // as a number, because release 0.7 takes an unknown outcome's name for DONE
 const base64 = (text) => Buffer.from(text).toString("base64");
 let current = Math.floor(Math.random() * members.length);
 let token = "";
@@ -76,7 +75,6 @@ async function settle(delivery, item, txn) {
       return (await attempt("settle", settlement(delivery, item, txn), AbortSignal.timeout(limit))).settled[0];
     } catch (error) {
       if (error.code === ABORTED || error.code === NOT_FOUND) return false;
-      if (error.code === INVALID && item.outcome === RELEASE) return settle(delivery, { outcome: "RETRY" }); // release 0.7
       if (!error.transient) throw error;
       await sleep(200);
     }
@@ -116,7 +114,7 @@ async function run(delivery) {
   } catch (error) {
     held.abort();
     // RELEASE gives the job back without using up a delivery.
-    await settle(delivery, stopping.signal.aborted ? { outcome: RELEASE } : { outcome: "RETRY", ms: 1000, error: String(error) });
+    await settle(delivery, stopping.signal.aborted ? { outcome: "RELEASE" } : { outcome: "RETRY", ms: 1000, error: String(error) });
   } finally {
     held.abort();
   }

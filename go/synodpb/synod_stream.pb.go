@@ -33,13 +33,12 @@ type Outcome int32
 const (
 	Outcome_DONE Outcome = 0
 	// The attempt has failed. The job is delivered again after `ms`, or is dead if that was its last
-	// attempt. Before cluster version 10, it becomes dead only at the next Take.
+	// attempt.
 	Outcome_RETRY  Outcome = 1
 	Outcome_EXTEND Outcome = 2 // held for `ms` from now; 0: the group's hold
 	Outcome_DEAD   Outcome = 3
 	// The job has not run. It is delivered again after `ms`, and this delivery does not count. With
 	// token 0, it takes a job from its worker, or ends the pause before a retry.
-	// Release 0.7 refuses it with code 3.
 	Outcome_RELEASE Outcome = 4
 )
 
@@ -256,11 +255,11 @@ type PublishRequest struct {
 	DelayMs  int64                  `protobuf:"varint,3,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
 	Producer []byte                 `protobuf:"bytes,4,opt,name=producer,proto3" json:"producer,omitempty"`
 	// None, or one for each entry. One that this producer has used within the window adds nothing.
-	// From cluster version 10, a request whose repeat IDs were all used succeeds with the original IDs,
-	// whatever its guards and `if_last` say.
+	// A request whose repeat IDs were all used succeeds with the original IDs, whatever its guards and
+	// `if_last` say.
 	RepeatIds [][]byte                `protobuf:"bytes,5,rep,name=repeat_ids,json=repeatIds,proto3" json:"repeat_ids,omitempty"`
 	Guards    []*etcdserverpb.Compare `protobuf:"bytes,6,rep,name=guards,proto3" json:"guards,omitempty"` // on keys: all must hold
-	// A missing stream is created as a queue. Release 0.7 ignores this field.
+	// A missing stream is created as a queue.
 	Queue bool `protobuf:"varint,7,opt,name=queue,proto3" json:"queue,omitempty"`
 	// Publishes only if this is the last ID that the stream has had, even if that entry was removed.
 	// "0-0": the stream is missing or has never had an entry. PublishIf requires it, and Publish
@@ -360,7 +359,7 @@ type PublishResponse struct {
 	state         protoimpl.MessageState       `protogen:"open.v1"`
 	Header        *etcdserverpb.ResponseHeader `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Ids           []string                     `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"`                                  // empty while the entry is delayed
-	KnowsQueue    bool                         `protobuf:"varint,3,opt,name=knows_queue,json=knowsQueue,proto3" json:"knows_queue,omitempty"` // the member honours `queue`; false only from release 0.7
+	KnowsQueue    bool                         `protobuf:"varint,3,opt,name=knows_queue,json=knowsQueue,proto3" json:"knows_queue,omitempty"` // always true
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -628,8 +627,8 @@ type Settlement struct {
 	Outcome Outcome                `protobuf:"varint,3,opt,name=outcome,proto3,enum=synod.v1.Outcome" json:"outcome,omitempty"`
 	Ms      int64                  `protobuf:"varint,4,opt,name=ms,proto3" json:"ms,omitempty"`
 	// For RETRY and DEAD: why the attempt failed. It replaces the job's last error, and a dead letter
-	// has it in the field "synod-error". Only the first 1024 bytes are kept. It is dropped before
-	// cluster version 10, and when the quota is nearly used up.
+	// has it in the field "synod-error". Only the first 1024 bytes are kept. It is dropped when
+	// the quota is nearly used up.
 	Error         string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1390,7 +1389,7 @@ type DescribeResponse struct {
 	Streams []*StreamInfo                `protobuf:"bytes,2,rep,name=streams,proto3" json:"streams,omitempty"`
 	More    bool                         `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
 	// About how many bytes can still be published before this member's store reaches 75% of its quota;
-	// at least 1. Release 0.7 sends 0.
+	// at least 1.
 	Room          uint64 `protobuf:"varint,4,opt,name=room,proto3" json:"room,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1806,17 +1805,17 @@ func (x *RetryResponse) GetNext() string {
 	return ""
 }
 
-// Give one of `upto`, `keep`, `ids` and `delayed`. Release 0.7 refuses all but `upto`, with code 3.
+// Give one of `upto`, `keep`, `ids` and `delayed`.
 // To empty a queue, purge `delayed` first, and then `upto` its last ID.
 type PurgeRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Stream []byte                 `protobuf:"bytes,1,opt,name=stream,proto3" json:"stream,omitempty"`
 	Upto   string                 `protobuf:"bytes,2,opt,name=upto,proto3" json:"upto,omitempty"`  // the last ID to remove, such as `last_id` of StreamInfo
 	Keep   uint64                 `protobuf:"varint,3,opt,name=keep,proto3" json:"keep,omitempty"` // removes all but so many of the newest entries
-	// These entries. Delayed jobs have the IDs that Jobs shows, need cluster version 10, and cannot be
-	// mixed with others. An ID that does not exist is not counted.
+	// These entries. Delayed jobs have the IDs that Jobs shows, and cannot be mixed with others.
+	// An ID that does not exist is not counted.
 	Ids     []string `protobuf:"bytes,4,rep,name=ids,proto3" json:"ids,omitempty"`
-	Delayed bool     `protobuf:"varint,5,opt,name=delayed,proto3" json:"delayed,omitempty"` // all delayed entries; needs cluster version 10 if there are any
+	Delayed bool     `protobuf:"varint,5,opt,name=delayed,proto3" json:"delayed,omitempty"` // all delayed entries
 	// On keys: all must hold. PurgeIf requires them, and Purge refuses them.
 	Guards        []*etcdserverpb.Compare `protobuf:"bytes,6,rep,name=guards,proto3" json:"guards,omitempty"`
 	unknownFields protoimpl.UnknownFields

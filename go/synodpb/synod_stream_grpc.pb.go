@@ -46,7 +46,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type StreamClient interface {
 	Publish(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishResponse, error)
-	// Publish with `if_last`. Needs cluster version 10.
+	// Publish with `if_last`.
 	PublishIf(ctx context.Context, in *PublishRequest, opts ...grpc.CallOption) (*PublishResponse, error)
 	// The member gives back the jobs of a Take that is cancelled before it is answered. It cannot know
 	// whether an answer has arrived, so a worker that stops calls EndTake instead of cancelling.
@@ -55,7 +55,7 @@ type StreamClient interface {
 	// then answers as after its `wait_ms`, possibly with jobs, which the worker runs or releases.
 	EndTake(ctx context.Context, in *TakeRequest, opts ...grpc.CallOption) (*ConfigureResponse, error)
 	Settle(ctx context.Context, in *SettleRequest, opts ...grpc.CallOption) (*SettleResponse, error)
-	// Settle with `next`. Needs cluster version 10.
+	// Settle with `next`.
 	SettleAndPublish(ctx context.Context, in *SettleRequest, opts ...grpc.CallOption) (*SettleResponse, error)
 	Read(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadResponse], error)
 	Configure(ctx context.Context, in *ConfigureRequest, opts ...grpc.CallOption) (*ConfigureResponse, error)
@@ -66,7 +66,7 @@ type StreamClient interface {
 	Retry(ctx context.Context, in *RetryRequest, opts ...grpc.CallOption) (*RetryResponse, error)
 	// Removes entries for all groups, including those that are held.
 	Purge(ctx context.Context, in *PurgeRequest, opts ...grpc.CallOption) (*PurgeResponse, error)
-	// Purge with `guards`. Needs cluster version 10.
+	// Purge with `guards`.
 	PurgeIf(ctx context.Context, in *PurgeRequest, opts ...grpc.CallOption) (*PurgeResponse, error)
 	// Lists the jobs that a group has not acknowledged. Needs read permission.
 	Jobs(ctx context.Context, in *JobsRequest, opts ...grpc.CallOption) (*JobsResponse, error)
@@ -234,7 +234,7 @@ func (c *streamClient) Jobs(ctx context.Context, in *JobsRequest, opts ...grpc.C
 // for forward compatibility.
 type StreamServer interface {
 	Publish(context.Context, *PublishRequest) (*PublishResponse, error)
-	// Publish with `if_last`. Needs cluster version 10.
+	// Publish with `if_last`.
 	PublishIf(context.Context, *PublishRequest) (*PublishResponse, error)
 	// The member gives back the jobs of a Take that is cancelled before it is answered. It cannot know
 	// whether an answer has arrived, so a worker that stops calls EndTake instead of cancelling.
@@ -243,7 +243,7 @@ type StreamServer interface {
 	// then answers as after its `wait_ms`, possibly with jobs, which the worker runs or releases.
 	EndTake(context.Context, *TakeRequest) (*ConfigureResponse, error)
 	Settle(context.Context, *SettleRequest) (*SettleResponse, error)
-	// Settle with `next`. Needs cluster version 10.
+	// Settle with `next`.
 	SettleAndPublish(context.Context, *SettleRequest) (*SettleResponse, error)
 	Read(*ReadRequest, grpc.ServerStreamingServer[ReadResponse]) error
 	Configure(context.Context, *ConfigureRequest) (*ConfigureResponse, error)
@@ -254,7 +254,7 @@ type StreamServer interface {
 	Retry(context.Context, *RetryRequest) (*RetryResponse, error)
 	// Removes entries for all groups, including those that are held.
 	Purge(context.Context, *PurgeRequest) (*PurgeResponse, error)
-	// Purge with `guards`. Needs cluster version 10.
+	// Purge with `guards`.
 	PurgeIf(context.Context, *PurgeRequest) (*PurgeResponse, error)
 	// Lists the jobs that a group has not acknowledged. Needs read permission.
 	Jobs(context.Context, *JobsRequest) (*JobsResponse, error)

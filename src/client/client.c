@@ -459,7 +459,7 @@ static void on_connection(struct grpc_connection *connection)
 {
     struct synod_cluster *cluster = connection->owner;
     struct synod *client = cluster->client;
-    cluster->only_etcd = cluster->creates_queues = false;
+    cluster->only_etcd = false;
     failover_reset(&cluster->failover);
     if (cluster != &client->home) { /* the next server gets no token before it is checked */
         cluster->checked = cluster->logged_in = false;

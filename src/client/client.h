@@ -52,7 +52,6 @@ struct synod_cluster {
     struct failover failover;
     size_t tasks;
     bool only_etcd;           /* the server lacks synod.v1.Lock */
-    bool creates_queues;      /* the member honours PublishRequest.queue */
     bool checked;             /* the connection leads to the right cluster; always true at home */
     struct synod_task *check; /* that check, while it is in progress */
     bool logged_in;

@@ -1,9 +1,4 @@
-/*
- * Adding entries to queues and topics. Every entry has a repeat ID, so a request can be retried.
- *
- * A member of release 0.7 creates a topic for an unused name, whatever the request asks for. So a
- * push first creates the queue, until the connection's member has shown that it needs no such help.
- */
+/* Adding entries to queues and topics. Every entry has a repeat ID, so a request can be retried. */
 #include "client/stream.h"
 
 #include <sys/random.h>
@@ -13,7 +8,6 @@
 
 struct publisher {
     struct synod_task task;
-    struct synod_task *creation; /* of the queue; the request waits for it */
     size_t count;
 };
 
@@ -136,8 +130,6 @@ static void handle_ids(struct synod_task *task, struct reply *reply)
     reply->view.count = count;
     reply->view.gap = task->tries > 0;
     reply->view.bytes = synod_text(response->ids[count - 1]);
-    if (task->epoch == task->cluster->connection.epoch)
-        task->cluster->creates_queues = response->knows_queue;
     task_conclude(task, reply);
 }
 
@@ -145,19 +137,7 @@ static bool on_conditional_refusal(struct synod_task *task, const struct grpc_st
 {
     if (status->code == GRPC_ALREADY_EXISTS)
         task_end(task, SYNOD_BUSY, status->code, status->message);
-    return stream_refused_as_new(task, status);
-}
-
-static void await_queue(struct synod_task *task)
-{
-    const struct synod_reply *reply = task_take(((struct publisher *)task)->creation);
-    if (reply == NULL)
-        return;
-    if (reply->status != SYNOD_OK) /* no entry was sent, so the outcome is known */
-        task_end(task, reply->status == SYNOD_UNKNOWN ? SYNOD_UNAVAILABLE : reply->status,
-                 reply->grpc_code, reply->message);
-    task->step = NULL;
-    task->retry_ms = 0;
+    return stream_refused(task, status);
 }
 
 struct synod_task *synod_append(struct synod *client, const struct synod_batch *batch)
@@ -181,11 +161,6 @@ struct synod_task *synod_append(struct synod *client, const struct synod_batch *
         task_end(task, SYNOD_INVALID, 0,
                  "no random source is available: set a repeat ID explicitly");
     task_ask(task, batch->if_last != NULL ? &conditional : &plain, &request.base);
-    if (batch->queue && batch->if_last == NULL && !client->home.creates_queues && !task->over) {
-        publisher->creation = task_adopt(task, create_queue(client, batch->name));
-        task->step = await_queue;
-        task->retry_ms = GRPC_NEVER;
-    }
     return task_start(task);
 }
 

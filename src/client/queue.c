@@ -43,13 +43,6 @@ struct job {
 
 /* --- Settling -------------------------------------------------------------------------------- */
 
-struct settling {
-    struct txn_task txn;
-    struct receipt receipt;
-    int64_t retry_ms;
-    bool plain_release;
-};
-
 /* Completes the item and the request from the receipt, and sends them. */
 static void ask_settle(struct synod_task *task, const struct task_method *method,
                        const struct receipt *receipt, Synod__V1__Settlement item,
@@ -104,16 +97,9 @@ static void handle_settled(struct synod_task *task, struct reply *reply)
 
 static bool on_settle_refusal(struct synod_task *task, const struct grpc_status *status)
 {
-    struct settling *settling = (struct settling *)task;
-    if (status->code == GRPC_INVALID_ARGUMENT && settling->plain_release) {
-        settling->plain_release = false; /* release 0.7 can give a job back only as a failure */
-        ask_outcome(task, task->method, &settling->receipt, SYNOD__V1__OUTCOME__RETRY,
-                    settling->retry_ms);
-        return true;
-    }
     if (status->code == GRPC_ABORTED)
         not_settled(task);
-    return stream_refused_as_new(task, status);
+    return stream_refused(task, status);
 }
 
 /* The beginning of an error text, in whole UTF-8 characters. */
@@ -151,36 +137,30 @@ static struct synod_task *settle(const struct job *job, struct synod_settlement 
         STREAM_SERVICE "SettleAndPublish", &synod__v1__settle_response__descriptor,
         SYNOD_CALL_REPEATABLE, .handle = handle_settled, .refused = on_settle_refusal};
     struct synod *client = job->task.client;
-    struct settling *settling = task_new(client, sizeof *settling);
+    struct txn_task *settling = task_new(client, sizeof *settling);
     Synod__V1__SettleRequest request = SYNOD__V1__SETTLE_REQUEST__INIT;
     Synod__V1__Settlement item = SYNOD__V1__SETTLEMENT__INIT;
     Etcdserverpb__TxnRequest txn;
     if (settling == NULL)
         return NULL;
-    struct synod_task *task = &settling->txn.task;
+    struct synod_task *task = &settling->task;
     struct pool *pool = &task->pool;
-    settling->receipt = (struct receipt){
-        pool_join(pool, from_wire(job->receipt.stream), ""),
-        pool_join(pool, from_wire(job->receipt.group), ""),
-        (char *)pool_join(pool, synod_text(job->receipt.id), "").data, job->receipt.token};
-    settling->plain_release =
-        how.outcome == SYNOD_JOB_UNSTARTED && how.transaction == NULL && how.next_count == 0;
     item.outcome = outcomes[how.outcome];
-    item.ms = settling->retry_ms = how.retry_ms;
+    item.ms = how.retry_ms;
     if (how.outcome == SYNOD_JOB_RETRY || how.outcome == SYNOD_JOB_DEAD)
         item.error = shorten(pool, how.error);
     if (how.transaction != NULL) {
         txn = txn_to_wire(pool, how.transaction);
         request.txn = &txn;
-        settling->txn.then_count = txn.n_success;
-        settling->txn.otherwise_count = txn.n_failure;
+        settling->then_count = txn.n_success;
+        settling->otherwise_count = txn.n_failure;
     }
     add_next_jobs(pool, &how, &request);
     /* The work is done, so keep trying to report it while the visibility timeout may last. */
     task->deadline_ms =
         grpc_client_clock(&client->grpc) + (uint64_t)job->hold_ms + client->timeout_ms;
     task->patient = true;
-    ask_settle(task, how.next_count > 0 ? &publishing : &plain, &settling->receipt, item, request);
+    ask_settle(task, how.next_count > 0 ? &publishing : &plain, &job->receipt, item, request);
     return task_start(task);
 }
 

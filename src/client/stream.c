@@ -11,13 +11,6 @@ bool stream_refused(struct synod_task *task, const struct grpc_status *status)
     return task->over;
 }
 
-bool stream_refused_as_new(struct synod_task *task, const struct grpc_status *status)
-{
-    if (status->code == GRPC_UNIMPLEMENTED)
-        task_end(task, SYNOD_REFUSED, status->code, STREAM_NEEDS_UPGRADE);
-    return task->over;
-}
-
 struct synod_entry *entries_from_wire(struct reply *reply, Synod__V1__Entry *const *from,
                                       size_t count)
 {
@@ -218,12 +211,8 @@ static void handle_purged(struct synod_task *task, struct reply *reply)
 
 static bool on_purge_refusal(struct synod_task *task, const struct grpc_status *status)
 {
-    const Synod__V1__PurgeRequest *request = &((struct trimmer *)task)->request;
     if (status->code == GRPC_ABORTED) /* an earlier step leaves no doubt about the guard */
         task->in_doubt = false;
-    if ((status->code == GRPC_INVALID_ARGUMENT && request->delayed) ||
-        (status->code == GRPC_UNIMPLEMENTED && request->n_guards > 0))
-        task_end(task, SYNOD_REFUSED, GRPC_UNIMPLEMENTED, STREAM_NEEDS_UPGRADE);
     return on_missing_stream(task, status);
 }
 

@@ -7,13 +7,10 @@
 #include <synod_stream.pb-c.h>
 
 #define STREAM_GROUP "workers" /* the default */
-#define STREAM_NEEDS_UPGRADE                                                                       \
-    "this request needs Synod 0.8 or later: upgrade all members, then run `synod upgrade finish`"
 
 /* --- stream.c -------------------------------------------------------------------------------- */
-/* task_method.refused for a method that every release has, and for one that 0.7 lacks. */
+/* task_method.refused for a method that etcd lacks. */
 bool stream_refused(struct synod_task *task, const struct grpc_status *status);
-bool stream_refused_as_new(struct synod_task *task, const struct grpc_status *status);
 /* Sets the reply's `entries` and `count`. NULL: out of memory. */
 struct synod_entry *entries_from_wire(struct reply *reply, Synod__V1__Entry *const *from,
                                       size_t count);

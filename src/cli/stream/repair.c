@@ -38,13 +38,6 @@ static enum exit_code check_count(const struct options *options, uint64_t count,
     return EXIT_CODE_NOTHING;
 }
 
-/* For a request that is known to be valid. */
-static void explain_if_invalid(const struct session *session)
-{
-    if (session->rpc.status.code == GRPC_INVALID_ARGUMENT)
-        fputs("This command needs Synod 0.8 or later on the member.\n", stderr);
-}
-
 /* Refuses arguments that are not the IDs of entries. `states` names the jobs that the verb takes.
  */
 static enum exit_code check_ids(const struct options *options, const char *states)
@@ -110,7 +103,6 @@ enum exit_code stream_release(struct session *session, const struct options *opt
     for (size_t i = 0; i < ids_count(options) && code == EXIT_CODE_OK; i++) {
         item.id = options->arguments[2 + i];
         code = stream_call_once(session, &rpc_settle, &request.base);
-        explain_if_invalid(session);
         const Synod__V1__SettleResponse *response = session_response(session);
         count += code == EXIT_CODE_OK && response->n_settled == 1 && response->settled[0];
     }
@@ -271,8 +263,6 @@ enum exit_code stream_trim(struct session *session, const struct options *option
     request.upto = (char *)pb_text(options_string(options, "upto")).data;
     request.keep = (uint64_t)options_number(options, "leave");
     enum exit_code code = purge(session, &request, &count);
-    if (request.keep != 0)
-        explain_if_invalid(session);
     if (code == EXIT_CODE_OK)
         print_count(session, "removed", "removed", count);
     return code;

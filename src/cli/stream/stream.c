@@ -40,11 +40,7 @@ static enum exit_code call(struct session *session, const struct rpc_method *met
     const struct grpc_status *status = &session->rpc.status;
     enum exit_code code =
         session_finish(session, method, session_start(session, method, request, flags));
-    if (status->code == GRPC_UNIMPLEMENTED && method == &rpc_jobs)
-        fprintf(stderr, "synod %s: the server cannot list jobs; that needs Synod 0.8 or later\n",
-                session->command);
-    else
-        session_explain(session, method, code);
+    session_explain(session, method, code);
     return code == EXIT_CODE_FAILED && status->code == GRPC_NOT_FOUND ? EXIT_CODE_NOTHING : code;
 }
 

@@ -188,8 +188,6 @@ static bool word_producer(struct redis_request *request, struct bytes *producer,
 /* Only PUBLISH has the time of arrival. */
 static void date_add(struct redis_front *front, struct command *command)
 {
-    if (machine_era(front_machine(front->carrier))->cluster_version < CLUSTER_VERSION_JOBS)
-        return;
     command->kind = COMMAND_STREAM_PUBLISH;
     STREAM_COMMAND(command)->add.arrival = stream_arrival(front->carrier->replica, &front->arena);
 }

@@ -221,7 +221,6 @@ static void purge(struct call *call, struct bytes message, bool guarded)
 {
     struct command guards;
     struct stream_cut cut;
-    struct stream_info stream;
     const Synod__V1__PurgeRequest *request = decode_with_txn(call, message, FIELD_GUARDS, &guards);
     if (request == NULL || !call_stream_name(call, request->stream) ||
         !call_require(call, (guards.txn.compares_count > 0) == guarded,
@@ -230,14 +229,9 @@ static void purge(struct call *call, struct bytes message, bool guarded)
         return;
     cut.guards = guards.txn.compares;
     cut.guards_count = guards.txn.compares_count;
-    (void)streams_find(call_streams(call), message_bytes(request->stream), &stream);
-    /* Without delayed entries, a CUT of nothing does the same, also at the older cluster version.
-     */
-    if (cut.delayed && stream.delayed == 0 && !guarded)
-        cut = (struct stream_cut){0};
-    const struct command command = {.kind = cut.delayed || guarded ? COMMAND_STREAM_REMOVE
-                                                                   : COMMAND_STREAM_CUT,
-                                    .payload = STREAM_PAYLOAD(stream.name, .cut = cut)};
+    const struct command command = {
+        .kind = cut.delayed || guarded ? COMMAND_STREAM_REMOVE : COMMAND_STREAM_CUT,
+        .payload = STREAM_PAYLOAD(message_bytes(request->stream), .cut = cut)};
     call_submit(call, &command, on_purged);
 }
 

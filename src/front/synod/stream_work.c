@@ -79,34 +79,6 @@ static bool add_decode(struct call *call, const Synod__V1__PublishRequest *reque
     return call_stream_id(call, request->if_last, &ret_add->last);
 }
 
-static void on_queue_created(struct call *call, const struct result *result)
-{
-    (void)result;
-    handle_again(call);
-}
-
-/* An ADD can create only a topic, so a missing queue takes a command of its own. If the queue is
- * deleted in between, the push fails. */
-static void publish_by_add(struct call *call, struct command *command, struct bytes message)
-{
-    struct stream_command *asked = STREAM_COMMAND(command);
-    struct stream_info stream;
-    command->kind = COMMAND_STREAM_ADD;
-    asked->add.no_create = asked->add.queue;
-    if (!asked->add.queue || call->state != NULL ||
-        streams_find(call_streams(call), asked->name, &stream)) {
-        call_submit(call, command, on_published);
-        return;
-    }
-    const struct command create = {
-        .kind = COMMAND_STREAM_CHANGE,
-        .payload =
-            STREAM_PAYLOAD(asked->name, .change = {.verb = STREAM_CREATE, .settings.queue = true})};
-    keep_message(call, message);
-    if (call_passes(call, command_check(command, call->front->config.txn_ops_max)))
-        call_submit(call, &create, on_queue_created);
-}
-
 static void publish(struct call *call, struct bytes message, bool conditional)
 {
     struct command guards;
@@ -122,10 +94,7 @@ static void publish(struct call *call, struct bytes message, bool conditional)
     struct command command = {
         .kind = COMMAND_STREAM_PUBLISH,
         .payload = STREAM_PAYLOAD(.name = message_bytes(request->stream), .add = add)};
-    if (conditional || call_has_jobs_version(call))
-        call_submit(call, &command, on_published);
-    else
-        publish_by_add(call, &command, message);
+    call_submit(call, &command, on_published);
 }
 
 static void call_stream_publish(struct call *call, struct bytes message)
@@ -310,7 +279,7 @@ static void settle(struct call *call, struct bytes message, bool publishes)
         !items_decode(call, request, &asked->settle) || !next_decode(call, request, &asked->settle))
         return;
     if (!publishes)
-        command.kind = call_has_jobs_version(call) ? COMMAND_STREAM_REPORT : COMMAND_STREAM_SETTLE;
+        command.kind = COMMAND_STREAM_REPORT;
     call->meter.exempt = !publishes && (txn.kind != COMMAND_TXN || rates_exempts(&txn));
     if (call_submit_within_budget(call, &command, on_settled))
         return;

@@ -97,11 +97,6 @@ bool call_few_enough(struct call *call, size_t count)
     return call_require(call, count <= STREAM_ITEMS_MAX, "synod: at most 4096 entries at once");
 }
 
-bool call_has_jobs_version(const struct call *call)
-{
-    return machine_era(front_machine(call->front))->cluster_version >= CLUSTER_VERSION_JOBS;
-}
-
 char *message_job_error(struct arena *arena, struct bytes error)
 {
     size_t capacity = min_u64(error.size, STREAM_ERROR_MAX) + 1;

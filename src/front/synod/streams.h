@@ -10,8 +10,6 @@
 #define DELAYED_PREFIX "delayed-" /* of the ID of a delayed job */
 
 const struct keyspace *call_streams(const struct call *call);
-/* Whether this member's state allows the commands of CLUSTER_VERSION_JOBS. */
-bool call_has_jobs_version(const struct call *call);
 /* These three check a part of the request. False: the call has failed. An empty id is 0-0. */
 bool call_stream_name(struct call *call, ProtobufCBinaryData name);
 bool call_stream_id(struct call *call, const char *text, struct stream_id *ret_id);

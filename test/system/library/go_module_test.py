@@ -13,7 +13,6 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 import applications
 import backups
 import cluster
-import releases
 
 ENTRIES = 150
 
@@ -149,15 +148,8 @@ def restore(rig):
     rig.check.equal("a follower is told of a restore", follower.stop(), ["kept", "taken back", "rewound", "new", "cancelled", "ok"])
 
 
-def old_release(rig):
-    old = rig.run.cluster(1, name="old", server=[rig.run.arguments.old or releases.release(), "serve"]).start()
-    applications.Application(old, [*rig.driver, "push", "app/q", "job"]).end()
-    rig.check("a push creates a queue at release 0.7 too", "until-done" in applications.synod(old, "queue", "show", "app/q"))
-    old.stop()
-
-
 USUAL = readme, queues, barriers, removals, frozen_member, restore
-PARTS = {part.__name__: part for part in (*USUAL, old_release)}
+PARTS = {part.__name__: part for part in USUAL}
 
 
 def test(run):
@@ -170,6 +162,5 @@ def test(run):
 
 if __name__ == "__main__":
     parser = cluster.parser(__doc__, profile="production")
-    parser.add_argument("--part", action="append", choices=PARTS, help="only this part; may be repeated (default: all but old_release)")
-    parser.add_argument("--old", help="the previous release's program (default: built from the history)")
+    parser.add_argument("--part", action="append", choices=PARTS, help="only this part; may be repeated (default: all)")
     cluster.main(test, parser.parse_args())

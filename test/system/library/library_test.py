@@ -127,7 +127,7 @@ def promises(s):
         s.made.start()
     else:
         start_with_own_security(s)
-    s.ends("all are kept", s.start("promises", *([] if s.etcd else [s.run.arguments.release])))
+    s.ends("all are kept", s.start("promises", *([] if s.etcd else ["synod"])))
     s.ends("a wrong password", s.start("reloader", SYNOD_USER="root:guess"), status=1, says="authentication failed")
 
 
@@ -167,5 +167,4 @@ if __name__ == "__main__":
     parser = cluster.parser(__doc__)
     parser.add_argument("--programs", help="the tree in which library_programs is built (default: the server's)")
     parser.add_argument("--parts", default="deaths,promises,hunger", help="by day")
-    parser.add_argument("--release", choices=["synod", "0.7"], default="synod", help="0.7: --binary is that release")
     cluster.main(test, parser.parse_args(sys.argv[1:]))

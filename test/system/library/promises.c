@@ -290,8 +290,7 @@ static void next_jobs(struct synod *db)
     MUST(describe(db, "stage-2")->queue && describe(db, "stage-2")->length == 2);
 }
 
-/* `counted`: the deliveries that giving a job back costs. */
-static void unstarted_jobs(struct synod *db, uint64_t counted)
+static void unstarted_jobs(struct synod *db)
 {
     struct synod *other = synod_open(NULL, NULL);
     GOOD(synod_make_queue(db, T("back")));
@@ -306,41 +305,21 @@ static void unstarted_jobs(struct synod *db, uint64_t counted)
         MUST(tries < 100000);
     synod_close(other); /* it has not read the job from its connection yet */
     job = synod_take(db, T("back"), &(struct synod_take_options){.no_wait = true});
-    MUST(GOOD(job)->entries->deliveries == 1 + counted);
+    MUST(GOOD(job)->entries->deliveries == 1);
     GOOD(synod_settle(job, SYNOD_JOB_UNSTARTED, NULL));
-    MUST(GOOD(synod_take(db, T("back"), NULL))->entries->deliveries == 1 + 2 * counted);
+    MUST(GOOD(synod_take(db, T("back"), NULL))->entries->deliveries == 1);
 }
 
-static void before_upgrade(struct synod *db)
-{
-    struct synod_bytes body = T("x");
-    struct synod_batch batch = {T("log"), &body, 1, .if_last = ""};
-    struct synod_compare missing = {synod_key("no-key"), .target = SYNOD_IF_VERSION};
-    MUST(strstr(NEXT(synod_append(db, &batch), SYNOD_REFUSED)->message, "upgrade finish"));
-    GOOD(synod_push(db, T("log"), body, NULL));
-    struct synod_task *trim = synod_trim_if(db, T("log"), NULL, &missing, 1);
-    MUST(strstr(NEXT(trim, SYNOD_REFUSED)->message, "upgrade finish"));
-    struct synod_task *job = synod_take(db, T("log"), NULL);
-    GOOD(job);
-    batch.if_last = NULL;
-    job = synod_settle_with(job, &(struct synod_settlement){SYNOD_JOB_DONE, .next = &batch, 1});
-    MUST(strstr(NEXT(job, SYNOD_REFUSED)->message, "upgrade finish"));
-}
-
-static void streams(struct synod *db, bool previous_release)
+static void streams(struct synod *db)
 {
     queues(db);
     barriers(db);
     batches(db);
     deleted_queue(db);
     run_time_limit(db);
-    unstarted_jobs(db, previous_release);
-    if (previous_release) {
-        before_upgrade(db);
-    } else {
-        conditions(db);
-        next_jobs(db);
-    }
+    unstarted_jobs(db);
+    conditions(db);
+    next_jobs(db);
 }
 
 static void *add_under_lock(void *db)
@@ -367,9 +346,10 @@ static void threads(struct synod *db)
     MUST(GOOD(synod_get(db, synod_key("sum"), NULL))->pairs->value.data[0] == 12);
 }
 
-/* The argument is "synod", or "0.7" for that release; etcd has none. */
+/* The argument is "synod"; etcd has none. */
 int main(int argc, char **argv)
 {
+    (void)argv;
     struct synod_config config = synod_environment();
     struct synod *db = synod_open(&config, NULL);
     keys(db);
@@ -377,7 +357,7 @@ int main(int argc, char **argv)
     locks(db);
     default_names(db);
     if (argc > 1)
-        streams(db, strcmp(argv[1], "0.7") == 0);
+        streams(db);
     synod_close(db);
     config.thread = true;
     db = synod_open(&config, NULL);

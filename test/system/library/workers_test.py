@@ -16,7 +16,6 @@ import applications
 import cluster
 import etcd_api as api
 import production
-import releases
 
 QUEUE = "app/jobs"
 HOLD_S = 4
@@ -108,17 +107,6 @@ def logins(rig):
     rig.check("a wrong password ends the worker", "authentication failed" in "".join(refused.end()), refused.lines)
 
 
-def old_release(rig):
-    """Release 0.7 has no EndTake and no RELEASE, and must not take the latter for an acknowledgement."""
-    old = rig.made.run.cluster(1, name="old", server=[rig.made.run.arguments.old or releases.release(), "serve"]).start()
-    job = applications.synod(old, "queue", "push", QUEUE, "60000").strip()
-    for delivery in 1, 2:
-        worker = applications.Application(old, rig.command)
-        worker.wait_for(f"started {job}, delivery {delivery}")
-        rig.stop(worker)
-    old.stop()
-
-
 def failing(rig):
     rig.synod("queue", "set", QUEUE, "--max-deliveries=2", "--dead=app/dead")
     worker = rig.worker()
@@ -206,7 +194,7 @@ def frozen_member(rig):
 
 
 USUAL = stopping, long_job, failing, logins, frozen_worker, faults, frozen_member  # the last one leaves jobs behind
-PARTS = {part.__name__: part for part in (*USUAL, old_release)}
+PARTS = {part.__name__: part for part in USUAL}
 
 
 def test(run):
@@ -220,6 +208,5 @@ def test(run):
 if __name__ == "__main__":
     parser = cluster.parser(__doc__, profile="production")
     parser.add_argument("--worker", choices=["go", "node"], default="go")
-    parser.add_argument("--part", action="append", choices=PARTS, help="only this part; may be repeated (default: all but old_release)")
-    parser.add_argument("--old", help="the previous release's program (default: built from the history)")
+    parser.add_argument("--part", action="append", choices=PARTS, help="only this part; may be repeated (default: all)")
     cluster.main(test, parser.parse_args())

@@ -1,6 +1,5 @@
 #!/usr/bin/python3
-"""Conditional publishes, next jobs, last attempts, errors, and listing and removing jobs, through synod.v1.Stream.
-With --upgrade: what they do beside the last release, before `synod upgrade finish`, and after it."""
+"""Conditional publishes, next jobs, last attempts, errors, and listing and removing jobs, through synod.v1.Stream."""
 import os
 import sys
 
@@ -8,8 +7,6 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
-import grpc
-import releases
 from streams import DEAD, GROUP, RELEASE, RETRY, code, publishing, queue, settling, taking
 
 check = cluster.Checks()
@@ -192,51 +189,14 @@ def long_queue(one):
     check.equal("nothing is left", (jobs(one, b"long"), info(one, b"long").bytes, info(one, b"long").groups[0].pending), ([], 0, 0))
 
 
-def upgrade(run, old):
-    members = run.cluster(server=[old, "serve"], plain=True).start()
-    first, second, third = members.members
-    members.server = None
-    for member in first, second:
-        member.stop()
-        member.start()
-        members.wait_ready()
-    one = first.api
-    pushes(one)
-    stopping(one)
-    one.Configure(queue(b"mixed", max_deliveries=1))
-    last = one.Publish(publishing(b"mixed", b"x")).ids[0]
-    job = take(one, b"mixed")
-    for name, request in (("PublishIf", publishing(b"mixed", b"x", if_last=last)),
-                          ("SettleAndPublish", settling(job, next=[publishing(b"mixed", b"x")])),
-                          ("PurgeIf", api.PurgeRequest(stream=b"mixed", upto=last, guards=TRUE))):
-        error = getattr(one, name).future(request, timeout=60).exception()
-        check(f"{name} asks to finish the upgrade",
-              error.code() == grpc.StatusCode.FAILED_PRECONDITION and "upgrade finish" in error.details())
-        check.equal("and the last release refuses it", code(getattr(third.api, name), request), "UNIMPLEMENTED")
-    check.equal("a queue without delayed jobs needs no upgrade to be purged", purge(one, b"mixed", delayed=True), 0)
-    check("an error is dropped without a failure", one.Settle(settling(job, RETRY, ms=HOUR, error="boom")).settled[0])
-    check.equal("the last release agrees", (jobs(one, b"mixed")[0].error, info(third.api, b"mixed").groups[0].held), ("", 1))
-    third.stop()
-    third.start()
-    members.wait_ready().as_root("upgrade", "finish")
-    cluster.wait_until("a job that failed before the upgrade is dead", lambda: jobs(one, b"mixed")[0].state == JOB_DEAD)
-    conditional(one, third.api)
-
-
 def test(run):
-    if run.arguments.upgrade:
-        upgrade(run, os.path.abspath(run.arguments.old or releases.release()))
-    else:
-        one, other, _ = (member.api for member in run.cluster().start().members)
-        conditional(one, other)
-        for part in bad_requests, next_jobs, pushes, stopping, last_attempts, states, long_queue:
-            part(one)
-        full_store(run)
+    one, other, _ = (member.api for member in run.cluster().start().members)
+    conditional(one, other)
+    for part in bad_requests, next_jobs, pushes, stopping, last_attempts, states, long_queue:
+        part(one)
+    full_store(run)
     check.finish()
 
 
 if __name__ == "__main__":
-    parser = cluster.parser(__doc__, profile="production")
-    parser.add_argument("--upgrade", action="store_true", help="test a cluster that is being upgraded")
-    parser.add_argument("--old", metavar="BINARY", help="the last release, if it is built already")
-    cluster.main(test, parser.parse_args())
+    cluster.main(test, cluster.parser(__doc__, profile="production").parse_args())

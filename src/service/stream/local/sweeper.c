@@ -88,10 +88,8 @@ static bool visit_next(struct step *s, struct stream_info *ret_stream)
 
 static bool has_work(const struct waiting *w)
 {
-    const struct machine *machine = replica_machine(w->replica);
-    return keyspace_rows(waiting_keys(w)) > 1 &&
-           machine_era(machine)->cluster_version >= CLUSTER_VERSION_JOBS &&
-           replica_proposes(w->replica) && replica_serving(w->replica) == STATUS_OK;
+    return keyspace_rows(waiting_keys(w)) > 1 && replica_proposes(w->replica) &&
+           replica_serving(w->replica) == STATUS_OK;
 }
 
 void sweeper_tick(struct waiting *w, uint64_t now)
