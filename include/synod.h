@@ -242,6 +242,10 @@ struct synod_keys {
 struct synod_keys synod_key(const char *key);
 struct synod_keys synod_prefix(const char *prefix);
 
+/* All keys. To delete them you must use this, so that an empty variable deletes nothing: a deletion
+ * of the prefix "", or of the range from "" with no end, is SYNOD_INVALID. */
+struct synod_keys synod_all_keys(void);
+
 struct synod_get_options {
     int64_t revision; /* read at this revision; 0: the latest */
     int64_t limit;    /* 0: none; but no answer may exceed 64 MiB */
@@ -535,9 +539,9 @@ struct synod_task *synod_follow(struct synod *client, struct synod_bytes name, c
 struct synod_task *synod_read(struct synod *client, struct synod_bytes name, const char *after,
                               uint32_t limit);
 
-/* Removes the entries up to and including the ID `upto`, for all groups and even if they are held.
- * NULL purges the stream of all that it has now. Replies with the `total` that were removed, which
- * is 0 for an unused name. */
+/* Removes the entries of a queue or a topic up to and including the ID `upto`, for all groups and
+ * even if they are held. NULL purges the stream of all that it has now. Replies with the `total`
+ * that were removed, which is 0 for an unused name. */
 struct synod_task *synod_trim(struct synod *client, struct synod_bytes name, const char *upto);
 
 /* The same with guards, which are checked for every 1,000 entries. One that does not hold is
@@ -547,6 +551,20 @@ struct synod_task *synod_trim_if(struct synod *client, struct synod_bytes name, 
 
 /* Deletes a stream with its groups. Replies with a `total` of 1, or 0 if the name is unused. */
 struct synod_task *synod_delete_stream(struct synod *client, struct synod_bytes name);
+
+enum synod_kind {
+    SYNOD_ANY_STREAM,
+    SYNOD_QUEUE, /* or a dead-letter stream */
+    SYNOD_TOPIC,
+};
+
+/* synod_trim_if and synod_delete_stream for only one kind of stream. Prefer these, because a wrong
+ * name then removes nothing: a stream of the other kind is SYNOD_REFUSED with the gRPC code 9. */
+struct synod_task *synod_trim_as(struct synod *client, enum synod_kind kind,
+                                 struct synod_bytes name, const char *upto,
+                                 const struct synod_compare *when, size_t when_count);
+struct synod_task *synod_delete_as(struct synod *client, enum synod_kind kind,
+                                   struct synod_bytes name);
 
 struct synod_describe_options {
     const char *group;        /* whose jobs are counted; NULL: "workers" */

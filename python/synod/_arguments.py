@@ -13,6 +13,7 @@ File: TypeAlias = str | os.PathLike[str]
 
 _INT64_MAX = 2**63 - 1
 _UINT32_MAX = 2**32 - 1
+_ALL_KEYS = {"key": b"\0", "end": b"\0"}  # from the lowest key, with no end
 
 
 class LeaseLike(Protocol):
@@ -93,6 +94,19 @@ def keys(key: object, prefix: bool = False, end: object = None) -> dict[str, Any
     if prefix:
         raise ValueError("give either prefix or end, not both")
     return {"key": data("start", key), "end": nonempty("end", end)}
+
+
+def keys_to_delete(key: object, prefix: bool, end: object, all_keys: object) -> dict[str, Any]:
+    """Like `keys`, but selects every key only with `all_keys`, so that an empty variable deletes nothing."""
+    if not isinstance(all_keys, bool):
+        raise TypeError(f"all_keys must be True or False, not {type(all_keys).__name__}")
+    selected = keys(key, prefix, end)
+    endless = prefix or selected.get("end") == _ALL_KEYS["end"]
+    if selected["key"] or not endless:
+        return selected
+    if not all_keys:
+        raise ValueError(f"an empty {'prefix' if prefix else 'start'} selects every key: pass all_keys=True to confirm")
+    return dict(_ALL_KEYS)
 
 
 def config(endpoints: object, request_timeout: object, insecure: object, **texts: object) -> dict[str, Any]:

@@ -86,12 +86,13 @@ class Put:
 
 @dataclass(frozen=True, slots=True)
 class Delete:
-    """Deletes a key, all keys with a prefix, or the keys from `key` up to but excluding `end`."""
+    """Deletes a key, all keys with a prefix, or the keys from `key` up to but excluding `end`. An empty prefix needs `all_keys`."""
 
     key: Data
     _: KW_ONLY
     prefix: bool = False
     end: Data | None = None
+    all_keys: bool = False
 
 
 Operation: TypeAlias = Get | Put | Delete
@@ -116,11 +117,10 @@ def _operation(operation: object) -> dict[str, Any]:
         return {"verb": lib.SYNOD_PUT, "keys": arguments.keys(operation.key), "value": value, "lease": lease}
     if not isinstance(operation, (Get, Delete)):
         raise TypeError(f"an operation must be synod.Get, synod.Put or synod.Delete, not {type(operation).__name__}")
-    if isinstance(operation, Delete) and operation.prefix:
-        arguments.nonempty("prefix", operation.key)
-    keys = arguments.keys(operation.key, operation.prefix, operation.end)
     if isinstance(operation, Delete):
+        keys = arguments.keys_to_delete(operation.key, operation.prefix, operation.end, operation.all_keys)
         return {"verb": lib.SYNOD_DELETE, "keys": keys}
+    keys = arguments.keys(operation.key, operation.prefix, operation.end)
     return {"verb": lib.SYNOD_GET, "keys": keys, "get": {"limit": arguments.optional("limit", operation.limit)}}
 
 

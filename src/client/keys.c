@@ -19,6 +19,12 @@ struct synod_keys synod_prefix(const char *prefix)
     return (struct synod_keys){.key = synod_text(prefix), .prefix = prefix != NULL};
 }
 
+struct synod_keys synod_all_keys(void)
+{
+    return (struct synod_keys){.key = {"", 1},
+                               .end = {"", 1}}; /* from the lowest key, with no end */
+}
+
 /* --- Requests -------------------------------------------------------------------------------- */
 
 static void set_range(struct pool *pool, struct synod_keys keys, ProtobufCBinaryData *key,
@@ -125,6 +131,15 @@ static const struct synod_operation *operation_at(const struct synod_transaction
     return i < txn->then_count ? &txn->then[i] : &txn->otherwise[i - txn->then_count];
 }
 
+static const char *deletion_problem(struct synod_keys keys)
+{
+    bool endless = keys.end.size == 1 && keys.end.data[0] == '\0';
+    if (keys.key.size == 0 && (keys.prefix || endless))
+        return "an empty prefix or start selects every key: use synod_all_keys() to delete them "
+               "all";
+    return nullptr;
+}
+
 const char *txn_problem(const struct synod_transaction *txn)
 {
     for (size_t i = 0; i < txn->when_count; i++) {
@@ -137,6 +152,8 @@ const char *txn_problem(const struct synod_transaction *txn)
             return "an operation has an unknown verb";
         if (one->verb == SYNOD_PUT && (one->keys.prefix || one->keys.end.size > 0))
             return "a put takes one key, not a range";
+        if (one->verb == SYNOD_DELETE && deletion_problem(one->keys) != nullptr)
+            return deletion_problem(one->keys);
     }
     return NULL;
 }
@@ -253,6 +270,9 @@ struct synod_task *synod_delete(struct synod *client, struct synod_keys keys)
     static const struct task_method method = {KV "DeleteRange",
                                               &etcdserverpb__delete_range_response__descriptor,
                                               .handle = handle_delete};
+    const char *problem = deletion_problem(keys);
+    if (problem != nullptr)
+        return task_invalid(client, problem);
     return run(client, &method, &(struct synod_operation){.verb = SYNOD_DELETE, .keys = keys});
 }
 

@@ -2,6 +2,7 @@
 #include "client/stream.h"
 
 #define NO_NAME "a queue or a topic requires a name"
+#define NO_KIND "the kind must be SYNOD_ANY_STREAM, SYNOD_QUEUE or SYNOD_TOPIC"
 
 bool stream_refused(struct synod_task *task, const struct grpc_status *status)
 {
@@ -247,24 +248,34 @@ static void keep_guards(struct trimmer *trimmer, const struct synod_compare *whe
     trimmer->request.n_guards = guards.n_compare;
 }
 
-struct synod_task *synod_trim_if(struct synod *client, struct synod_bytes name, const char *upto,
+struct synod_task *synod_trim_as(struct synod *client, enum synod_kind kind,
+                                 struct synod_bytes name, const char *upto,
                                  const struct synod_compare *when, size_t when_count)
 {
     const char *problem = txn_problem(&(struct synod_transaction){.when = when, when_count});
     if (name.size == 0 || problem != NULL)
         return task_invalid(client, problem != NULL ? problem : NO_NAME);
+    if (kind > SYNOD_TOPIC)
+        return task_invalid(client, NO_KIND);
     struct trimmer *trimmer = task_new(client, sizeof *trimmer);
     if (trimmer == NULL)
         return NULL;
     synod__v1__purge_request__init(&trimmer->request);
     trimmer->request.stream = pool_join(&trimmer->task.pool, name, "");
     trimmer->request.upto = (char *)pool_join(&trimmer->task.pool, synod_text(upto), "").data;
+    trimmer->request.kind = (Synod__V1__Kind)kind; /* the two enums have the same values */
     keep_guards(trimmer, when, when_count);
     if (upto != NULL)
         ask_purge(trimmer);
     else
         ask_last_id(trimmer);
     return task_start(&trimmer->task);
+}
+
+struct synod_task *synod_trim_if(struct synod *client, struct synod_bytes name, const char *upto,
+                                 const struct synod_compare *when, size_t when_count)
+{
+    return synod_trim_as(client, SYNOD_ANY_STREAM, name, upto, when, when_count);
 }
 
 struct synod_task *synod_trim(struct synod *client, struct synod_bytes name, const char *upto)
@@ -281,12 +292,21 @@ static void handle_deleted(struct synod_task *task, struct reply *reply)
 }
 
 /* Not retried: that could delete a stream that has been created since. */
-struct synod_task *synod_delete_stream(struct synod *client, struct synod_bytes name)
+struct synod_task *synod_delete_as(struct synod *client, enum synod_kind kind,
+                                   struct synod_bytes name)
 {
     static const struct task_method method = {
         STREAM_SERVICE "Delete", &synod__v1__configure_response__descriptor,
         .handle = handle_deleted, .refused = on_missing_stream};
     Synod__V1__DescribeRequest request = SYNOD__V1__DESCRIBE_REQUEST__INIT;
+    if (kind > SYNOD_TOPIC)
+        return task_invalid(client, NO_KIND);
     request.stream = to_wire(name);
+    request.kind = (Synod__V1__Kind)kind;
     return task_once(client, &method, &request.base);
+}
+
+struct synod_task *synod_delete_stream(struct synod *client, struct synod_bytes name)
+{
+    return synod_delete_as(client, SYNOD_ANY_STREAM, name);
 }

@@ -141,13 +141,16 @@ class Connection:
         """Deletes a key and returns whether it existed."""
         return await self._delete(arguments.keys(key)) > 0
 
-    async def delete_prefix(self, prefix: Data) -> int:
-        """Deletes the keys that begin with `prefix` and returns their number. To delete all keys, use `delete_range("", None)`."""
-        return await self._delete(arguments.keys(arguments.nonempty("prefix", prefix), True))
+    async def delete_prefix(self, prefix: Data, *, all_keys: bool = False) -> int:
+        """Deletes the keys that begin with `prefix` and returns their number. An empty prefix needs `all_keys`."""
+        return await self._delete(arguments.keys_to_delete(prefix, True, None, all_keys))
 
-    async def delete_range(self, start: Data, end: Data | None) -> int:
-        """Deletes the keys from `start` up to but excluding `end`, and returns their number. With None there is no end."""
-        return await self._delete(arguments.keys(start, end=_NO_END if end is None else end))
+    async def delete_range(self, start: Data, end: Data | None, *, all_keys: bool = False) -> int:
+        """Deletes the keys from `start` up to but excluding `end`, and returns their number.
+
+        With None there is no end, and an empty `start` then needs `all_keys`.
+        """
+        return await self._delete(arguments.keys_to_delete(start, False, _NO_END if end is None else end, all_keys))
 
     async def compare_and_swap(
         self, key: Data, expected: Data | KeyValue | None, value: Data, *, lease: LeaseLike | int | None = None

@@ -269,12 +269,12 @@ class Queue:
 
     async def purge(self) -> int:
         """Removes all jobs for all groups, even those that are held or delayed, and returns their number. The settings stay."""
-        return await stream.trim(self._session, self._name, None, ())
+        return await stream.trim(self._session, lib.SYNOD_QUEUE, self._name, None, ())
 
     async def delete(self) -> bool:
         """Deletes the queue with its jobs and settings, and returns whether it existed."""
         self._exists = False
-        return await self._session.request(stream.read_total, "delete_stream", self._name, writes=True) > 0
+        return await self._session.request(stream.read_total, "delete_as", lib.SYNOD_QUEUE, self._name, writes=True) > 0
 
     async def take(self, timeout: float | None = None) -> Job | None:
         """Waits for a job. Returns None after `timeout` seconds; 0 does not wait, and None waits through any outage.

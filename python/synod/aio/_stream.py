@@ -113,11 +113,10 @@ def read_total(reply: Any) -> int:
     return int(reply.total)
 
 
-async def trim(session: Session, name: bytes, upto: str | None, when: Iterable[Compare]) -> int:
+async def trim(session: Session, kind: int, name: bytes, upto: str | None, when: Iterable[Compare]) -> int:
+    conditions = guards(when)
     try:
-        if conditions := guards(when):
-            return await session.request(read_total, "trim_if", name, upto, conditions, len(conditions), writes=True)
-        return await session.request(read_total, "trim", name, upto, writes=True)
+        return await session.request(read_total, "trim_as", kind, name, upto, conditions, len(conditions), writes=True)
     except RefusedError as error:
         if error.grpc_code == MISSING:
             return 0

@@ -10,6 +10,7 @@ from .. import _arguments as arguments
 from .. import _protobuf
 from .._arguments import Data
 from .._errors import ClosedError, CompactedError, Error, LostError, RefusedError
+from .._library import lib
 from .._session import Session
 from .._transaction import Compare
 from . import _stream as stream
@@ -168,13 +169,14 @@ class Topic:
         }
         given = {field: value for field, value in limits.items() if value is not None}
         settings = _protobuf.encode(*((number, value) for (number, _), value in given.items()))
-        await self._session.call("/synod.v1.Stream/Configure", (1, self._name), (2, settings), (6, True), *((7, name) for _, name in given))
+        changes = [(7, name) for _, name in given]
+        await self._session.call("/synod.v1.Stream/Configure", (1, self._name), (2, settings), (6, True), *changes, (8, lib.SYNOD_TOPIC))
 
     async def trim(self, upto: str | None = None, *, when: Iterable[Compare] = ()) -> int:
         """Removes the entries up to and including the ID `upto`, or all, and returns their number. `when` guards it like a publish."""
         last = None if upto is None else stream.checked_id("upto", upto)
-        return await stream.trim(self._session, self._name, last, when)
+        return await stream.trim(self._session, lib.SYNOD_TOPIC, self._name, last, when)
 
     async def delete(self) -> bool:
         """Deletes the topic with its entries and limits, and returns whether it existed."""
-        return await self._session.request(stream.read_total, "delete_stream", self._name, writes=True) > 0
+        return await self._session.request(stream.read_total, "delete_as", lib.SYNOD_TOPIC, self._name, writes=True) > 0

@@ -4,6 +4,7 @@
 #include "cli/keys/keys.h"
 
 static const struct option flags[] = {
+    {"all-keys", OPTION_BOOL, .help = "allow an empty KEY with --prefix or --from-key"},
     {"prev", OPTION_BOOL, .group = "Output", .help = "also print the deleted keys and values"},
     {.name = NULL},
 };
@@ -50,6 +51,10 @@ static enum exit_code del(struct session *session, const struct options *options
     enum exit_code code = range_read(options, &range);
     if (code != EXIT_CODE_OK)
         return code;
+    bool selects_all = options->arguments[0][0] == '\0' &&
+                       (options_bool(options, "prefix") || options_bool(options, "from-key"));
+    if (selects_all && !options_bool(options, "all-keys"))
+        return usage_error(options, "an empty KEY selects every key: add --all-keys to confirm");
     request.key = range.key;
     request.range_end = range.end;
     request.prev_kv = options_bool(options, "prev");

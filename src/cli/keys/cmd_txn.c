@@ -10,6 +10,7 @@ static const struct option flags[] = {
      .help = "read the transaction from a file (- for standard input)"},
     {"require", OPTION_BOOL,
      .help = "exit with 1 if a comparison fails (the else operations still run)"},
+    {"all-keys", OPTION_BOOL, .help = "allow del with an empty KEY and --prefix"},
     {.name = NULL},
 };
 
@@ -120,9 +121,14 @@ static enum exit_code run_txn(struct session *session, const struct options *opt
     if (!read_text(file, "txn", &text, &size))
         return EXIT_CODE_USAGE;
     enum exit_code code = EXIT_CODE_USAGE;
+    const char *source = strcmp(file, "-") == 0 ? "standard input" : file;
     if (!txn_text_parse(&txn, (char *)text, size))
-        print_safely(stderr, "synod txn: %s, line %zu: %s\n",
-                     strcmp(file, "-") == 0 ? "standard input" : file, txn.line, txn.error);
+        print_safely(stderr, "synod txn: %s, line %zu: %s\n", source, txn.line, txn.error);
+    else if (txn.all_keys_line != 0 && !options_bool(options, "all-keys"))
+        print_safely(stderr,
+                     "synod txn: %s, line %zu: an empty KEY selects every key: run synod txn "
+                     "--all-keys to confirm\n",
+                     source, txn.all_keys_line);
     else
         code = write_and_wait(session, options, &rpc_txn, &txn.request.base);
     txn_text_release(&txn);

@@ -28,6 +28,7 @@ enum exit_code write_and_wait(struct session *session, const struct options *opt
 struct txn_text {
     Etcdserverpb__TxnRequest request; /* valid after txn_text_parse */
     size_t line;                      /* of the error, from 1 */
+    size_t all_keys_line;             /* the last one that deletes the empty prefix; 0: none */
     char error[200];
     struct arena arena; /* of the messages */
 };

@@ -196,6 +196,8 @@ static bool parse_range(struct txn_text *txn, const struct words *words,
     if (prefix) {
         ret_end->data = arena_alloc(&txn->arena, ret_key->len + 1);
         ret_end->len = prefix_end(ret_key->data, ret_key->len, ret_end->data);
+        if (ret_key->len == 0) /* the wire format has no empty key */
+            *ret_key = pb_bytes(bytes_of("", 1));
     }
     return true;
 }
@@ -233,6 +235,8 @@ static bool parse_operation(struct txn_text *txn, const struct words *words,
         etcdserverpb__delete_range_request__init(del);
         operation->request_case = ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE;
         operation->request_delete_range = del;
+        if (words->count == 4 && words->word[2].len == 0 && is_word(words->word[3], "--prefix"))
+            txn->all_keys_line = txn->line;
         return parse_range(txn, words, &del->key, &del->range_end);
     }
     return fail(txn, "the operation must be put, get or del");

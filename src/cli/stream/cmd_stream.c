@@ -1,5 +1,5 @@
 /* synod queue and synod topic: their flags, and the verbs set and delete. Both act on streams,
- * and differ in the kind of stream that they create if there is none. */
+ * and differ in the kind of stream that they create, and from which they may remove entries. */
 #include "cli/cli.h"
 #include "cli/stream/stream.h"
 #include "service/stream/command.h"
@@ -89,13 +89,17 @@ static const struct option topic_flags[] = {
      .help = "start after this entry ID (default: the next new entry)"},
     {"all", OPTION_BOOL, .help = "start at the oldest retained entry"},
     {.name = "count", NUMBER(UINT32_MAX), .help = "exit after this many entries"},
+    {"skip-gaps", OPTION_BOOL,
+     .help = "warn and continue if entries were removed before they were read"},
     {.name = NULL},
 };
 
 #define SHARED_HELP                                                                                \
     "Each TEXT is one entry (- for standard input). Entries are sent in batches and keep\n"        \
     "their order. If a member fails, the request is retried on the next one without\n"             \
-    "adding duplicates. Redis clients see the same streams.\n\n" SESSION_EXIT_HELP                 \
+    "adding duplicates. Redis clients see the same streams.\n\n"                                   \
+    "`synod queue` refuses to remove a topic's entries or change its limits, and\n"                \
+    "`synod topic` refuses the same for a queue.\n\n" SESSION_EXIT_HELP                            \
     "Exit code 3 means that the stream, group or job was not found.\n"
 
 static const struct options_spec queue_spec = {
@@ -138,13 +142,18 @@ static const struct options_spec queue_spec = {
 static const struct options_spec topic_spec = {
     .command = "topic",
     .arguments = "publish NAME TEXT... | follow NAME | show [NAME] | set NAME | trim NAME | purge "
-                 "NAME | delete NAME",
+                 "NAME | remove NAME ID... | cancel NAME ID... | delete NAME",
     .summary = "publish and follow totally ordered messages",
     .description =
         "follow prints the ID and text of each entry. If its member fails, it resumes on\n"
-        "another member without gaps or duplicates. It exits with 76 if a restore of the\n"
-        "cluster took back entries that it has printed. trim deletes the oldest entries, and\n"
-        "purge all of them.\n\n" SHARED_HELP,
+        "another member without gaps or duplicates. It exits with 76 if entries were removed\n"
+        "before it read them, or if a restore of the cluster took back entries that it has\n"
+        "printed.\n\n"
+        "  trim     delete the oldest entries\n"
+        "  purge    delete all entries, but keep the settings\n"
+        "  remove   delete the entries with these IDs\n"
+        "  cancel   delete delayed entries; `synod queue jobs NAME` lists their IDs\n"
+        "  delete   delete the topic with its settings\n\n" SHARED_HELP,
     .examples = "  synod topic publish deploys 'api 1.4 is out'\n"
                 "  synod topic follow deploys --all\n"
                 "  synod topic set deploys --max-age 24h\n"
@@ -165,6 +174,11 @@ METHOD(delete, "Delete", configure);
 bool stream_is_queue(const struct options *options)
 {
     return options->spec == &queue_spec;
+}
+
+Synod__V1__Kind stream_kind(const struct options *options)
+{
+    return stream_is_queue(options) ? SYNOD__V1__KIND__KIND_QUEUE : SYNOD__V1__KIND__KIND_TOPIC;
 }
 
 /* Flags and their fields; those of the group are last. */
@@ -198,6 +212,9 @@ enum exit_code stream_configure(struct session *session, const struct options *o
     of_stream.queue = options_given(options, "keep")
                           ? strcmp(options_string(options, "keep"), "all") != 0
                           : options->spec == &queue_spec;
+    /* A conversion names both kinds, and must succeed when it is repeated. */
+    bool converts = (of_stream.queue != 0) != stream_is_queue(options);
+    request.kind = converts ? SYNOD__V1__KIND__KIND_ANY : stream_kind(options);
     of_stream.max_length = (uint64_t)options_number(options, "max-length");
     of_stream.max_bytes = (uint64_t)options_number(options, "max-bytes");
     of_stream.max_age_ms = stream_flag_ms(options, "max-age");
@@ -234,6 +251,8 @@ static enum exit_code remove_stream(struct session *session, const struct option
     request.stream = pb_text(options->arguments[1]);
     if (options->spec == &queue_spec)
         request.group = pb_text(options_string(options, "group"));
+    if (request.group.len == 0) /* a topic loses no entries with a group */
+        request.kind = stream_kind(options);
     enum exit_code code = session_call(session, &rpc_delete, &request.base);
     if (code == EXIT_CODE_OK)
         puts(session->json ? "{\"deleted\":true}" : "deleted");
@@ -255,10 +274,10 @@ static const struct verb {
     {"jobs", &queue_spec, 1, 1, " group state limit after ", stream_jobs},
     {"retry", &queue_spec, 1, INT32_MAX, " group ", stream_retry},
     {"release", &queue_spec, 2, INT32_MAX, " group ", stream_release},
-    {"remove", &queue_spec, 2, INT32_MAX, " group ", stream_remove},
-    {"cancel", &queue_spec, 2, INT32_MAX, "", stream_cancel},
+    {"remove", NULL, 2, INT32_MAX, " group ", stream_remove},
+    {"cancel", NULL, 2, INT32_MAX, "", stream_cancel},
     {"publish", &topic_spec, 1, INT32_MAX, " delay id lines ", stream_publish},
-    {"follow", &topic_spec, 1, 1, " from all count ", stream_follow},
+    {"follow", &topic_spec, 1, 1, " from all count skip-gaps ", stream_follow},
     {"show", NULL, 0, 1, " watch prefix ", stream_show},
     {"set", NULL, 1, 1, GROUP_FLAGS "keep max-length max-bytes max-age repeat-window ", set},
     {"purge", NULL, 1, 1, "", stream_purge},

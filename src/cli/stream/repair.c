@@ -34,7 +34,7 @@ static enum exit_code check_count(const struct options *options, uint64_t count,
     if (count >= ids_count(options))
         return EXIT_CODE_OK;
     fflush(stdout);
-    fprintf(stderr, "synod queue: %s\n", complaint);
+    fprintf(stderr, "synod %s: %s\n", options->spec->command, complaint);
     return EXIT_CODE_NOTHING;
 }
 
@@ -127,11 +127,12 @@ static enum exit_code purge(struct session *session, const Synod__V1__PurgeReque
     return EXIT_CODE_OK;
 }
 
-static enum exit_code purge_one(struct session *session, ProtobufCBinaryData stream, char *id,
-                                uint64_t *count)
+static enum exit_code purge_one(struct session *session, Synod__V1__Kind kind,
+                                ProtobufCBinaryData stream, char *id, uint64_t *count)
 {
     Synod__V1__PurgeRequest request = SYNOD__V1__PURGE_REQUEST__INIT;
     request.stream = stream;
+    request.kind = kind;
     request.ids = &id;
     request.n_ids = 1;
     return purge(session, &request, count);
@@ -146,7 +147,8 @@ static enum exit_code remove_letters_of(struct session *session, const struct op
         const Synod__V1__Job *job = page->jobs[j];
         for (size_t i = 0; i < ids_count(options) && code == EXIT_CODE_OK; i++) {
             if (job->letter_id[0] != '\0' && strcmp(job->id, options->arguments[2 + i]) == 0)
-                code = purge_one(session, page->dead, job->letter_id, &removed[i]);
+                code = purge_one(session, SYNOD__V1__KIND__KIND_ANY, page->dead, job->letter_id,
+                                 &removed[i]);
         }
     }
     return code;
@@ -184,18 +186,22 @@ enum exit_code stream_remove(struct session *session, const struct options *opti
 {
     uint64_t *removed = allocated(calloc(ids_count(options), sizeof *removed));
     uint64_t count = 0;
-    enum exit_code code = remove_letters(session, options, removed);
+    enum exit_code code =
+        stream_is_queue(options) ? remove_letters(session, options, removed) : EXIT_CODE_OK;
     for (size_t i = 0; i < ids_count(options) && code == EXIT_CODE_OK; i++) {
         if (removed[i] == 0)
-            code = purge_one(session, pb_text(options->arguments[1]), options->arguments[2 + i],
-                             &removed[i]);
+            code = purge_one(session, stream_kind(options), pb_text(options->arguments[1]),
+                             options->arguments[2 + i], &removed[i]);
         count += removed[i] > 0;
     }
     free(removed);
     if (code != EXIT_CODE_OK)
         return code;
     print_count(session, "removed", "removed", count);
-    return check_count(options, count, "some of these IDs do not belong to jobs of this queue");
+    return check_count(options, count,
+                       stream_is_queue(options)
+                           ? "some of these IDs do not belong to jobs of this queue"
+                           : "some of these IDs do not belong to entries of this topic");
 }
 
 enum exit_code stream_cancel(struct session *session, const struct options *options)
@@ -205,12 +211,13 @@ enum exit_code stream_cancel(struct session *session, const struct options *opti
     request.stream = pb_text(options->arguments[1]);
     request.ids = options->arguments + 2;
     request.n_ids = ids_count(options);
+    request.kind = stream_kind(options);
     for (size_t i = 0; i < request.n_ids; i++) {
         if (!bytes_begin(bytes_text(request.ids[i]), bytes_text(DELAYED)))
             return usage_error(options,
                                "%s is not the ID of a delayed job; `synod queue jobs NAME --state "
-                               "delayed` lists those, and `synod queue remove` removes other jobs",
-                               request.ids[i]);
+                               "delayed` lists those, and `synod %s remove` removes others",
+                               request.ids[i], options->spec->command);
     }
     enum exit_code code = purge(session, &request, &count);
     if (code != EXIT_CODE_OK)
@@ -242,7 +249,9 @@ enum exit_code stream_purge(struct session *session, const struct options *optio
     enum exit_code code = stream_call(session, &rpc_describe, &request.base); /* does it exist? */
     if (code != EXIT_CODE_OK)
         return code;
-    struct synod_task *task = synod_trim(session->synod, from_wire(request.stream), NULL);
+    enum synod_kind kind = stream_is_queue(options) ? SYNOD_QUEUE : SYNOD_TOPIC;
+    struct synod_task *task =
+        synod_trim_as(session->synod, kind, from_wire(request.stream), nullptr, nullptr, 0);
     const struct synod_reply *reply = session_wait(session, task);
     code = session_report(session, reply);
     if (code == EXIT_CODE_OK)
@@ -261,6 +270,7 @@ enum exit_code stream_trim(struct session *session, const struct options *option
         return usage_error(options, "trim requires either --upto or --leave");
     request.stream = pb_text(options->arguments[1]);
     request.upto = (char *)pb_text(options_string(options, "upto")).data;
+    request.kind = stream_kind(options);
     request.keep = (uint64_t)options_number(options, "leave");
     enum exit_code code = purge(session, &request, &count);
     if (code == EXIT_CODE_OK)

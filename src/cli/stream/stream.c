@@ -123,6 +123,8 @@ void json_fields(struct json *json, const char *key, const struct synod_entry *e
 struct follower {
     bool json;
     int64_t count; /* entries still to print; 0: no end */
+    bool skips_gaps;
+    bool missed; /* it has stopped at a gap */
 };
 
 static void print_entry(const struct synod_entry *entry, bool as_json)
@@ -146,6 +148,13 @@ static void print_entry(const struct synod_entry *entry, bool as_json)
 static bool print_entries(void *owner, const struct synod_reply *reply)
 {
     struct follower *f = owner;
+    if (reply->gap && !f->skips_gaps) {
+        fprintf(stderr,
+                "synod topic: entries were removed before they were read, or the topic never had "
+                "that ID. Start again with --all, or add --skip-gaps to continue past them\n");
+        f->missed = true;
+        return false;
+    }
     if (reply->gap)
         fprintf(stderr, "synod topic: entries were removed before they were read\n");
     for (size_t i = 0; i < reply->count; i++) {
@@ -158,7 +167,9 @@ static bool print_entries(void *owner, const struct synod_reply *reply)
 
 enum exit_code stream_follow(struct session *session, const struct options *options)
 {
-    struct follower f = {session->json, options_number(options, "count")};
+    struct follower f = {.json = session->json,
+                         .count = options_number(options, "count"),
+                         .skips_gaps = options_bool(options, "skip-gaps")};
     bool all = options_bool(options, "all");
     if (all && options_given(options, "from"))
         return usage_error(options, "--from cannot be combined with --all");
@@ -166,5 +177,6 @@ enum exit_code stream_follow(struct session *session, const struct options *opti
         all || options_given(options, "from") ? options_string(options, "from") : NULL;
     struct synod_task *task =
         synod_follow(session->synod, synod_text(options->arguments[1]), after);
-    return follow_with_reports(session, task, FOLLOW_ALWAYS, print_entries, &f);
+    enum exit_code code = follow_with_reports(session, task, FOLLOW_ALWAYS, print_entries, &f);
+    return f.missed ? EXIT_CODE_LOST : code;
 }

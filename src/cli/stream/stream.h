@@ -12,6 +12,8 @@ extern const struct rpc_method rpc_describe, rpc_publish, rpc_configure, rpc_del
 
 /* Is the command `synod queue`? */
 bool stream_is_queue(const struct options *options);
+/* The kind of stream from which the command may remove entries. */
+Synod__V1__Kind stream_kind(const struct options *options);
 /* As flags take it: 250ms, 30s, 2m5s, 3h20m. */
 struct formatted stream_format_ms(int64_t ms);
 /* A duration flag, rounded up. */

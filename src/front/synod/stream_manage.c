@@ -1,6 +1,31 @@
 /* synod.v1.Stream: configuring and deleting streams and groups, and retrying and removing jobs. */
 #include "front/synod/streams.h"
 
+/* Restricts a CUT, a REMOVE or a CHANGE to the request's kind of stream. False: the call has
+ * failed. Until the upgrade is finished, the log cannot carry that condition. The member then
+ * checks its own state, which is why these methods are `fresh`. */
+static bool restrict_to_kind(struct call *call, struct command *command, Synod__V1__Kind kind)
+{
+    struct stream_command *asked = STREAM_COMMAND(command);
+    if (kind == SYNOD__V1__KIND__KIND_ANY)
+        return true;
+    if (!call_require(call,
+                      kind == SYNOD__V1__KIND__KIND_QUEUE || kind == SYNOD__V1__KIND__KIND_TOPIC,
+                      "synod: `kind` must be KIND_ANY, KIND_QUEUE or KIND_TOPIC"))
+        return false;
+    asked->meant_for = kind == SYNOD__V1__KIND__KIND_QUEUE ? STREAM_TYPE_QUEUE : STREAM_TYPE_TOPIC;
+    if (machine_era(front_machine(call->front))->cluster_version >= CLUSTER_VERSION_STREAM_KINDS) {
+        command->kind = command->kind == COMMAND_STREAM_CHANGE ? COMMAND_STREAM_TYPED_CHANGE
+                                                               : COMMAND_STREAM_TYPED_REMOVE;
+        return true;
+    }
+    enum refusal refusal = streams_type_refusal(call_streams(call), command);
+    asked->meant_for = STREAM_TYPE_ANY;
+    /* Only a user who may change the stream learns its kind. */
+    return refusal == REFUSAL_NONE ||
+           (call_passes(call, access_command(call, command)) && call_passes(call, refusal));
+}
+
 /* --- Configure ------------------------------------------------------------------------------- */
 
 /* Submits two commands in sequence. Both are checked before the first is submitted. */
@@ -103,7 +128,11 @@ static void call_stream_configure(struct call *call, const void *message)
     STREAM_COMMAND(&step)->group = write_copy(&names, message_bytes(request->group));
     bool exists = streams_find(call_streams(call), STREAM_COMMAND(&step)->name, &stream);
     STREAM_COMMAND(&step)->change.no_create = exists; /* then it needs no space in the quota */
-    configure_plan(call, &step, !exists || STREAM_COMMAND(&step)->change.changes != 0);
+    bool changes_stream = STREAM_COMMAND(&step)->change.changes != 0;
+    struct command restricted = step;
+    if (changes_stream && !restrict_to_kind(call, &restricted, request->kind))
+        return;
+    configure_plan(call, &restricted, !exists || changes_stream);
     if (request->group.len > 0) {
         struct stream_group *change = &STREAM_COMMAND(&step)->group_change;
         step.kind = COMMAND_STREAM_GROUP;
@@ -131,7 +160,9 @@ static void on_deleted(struct call *call, const struct result *result)
 static void call_stream_delete(struct call *call, const void *message)
 {
     const Synod__V1__DescribeRequest *request = message;
-    if (!call_stream_name(call, request->stream))
+    if (!call_stream_name(call, request->stream) ||
+        !call_require(call, request->group.len == 0 || request->kind == SYNOD__V1__KIND__KIND_ANY,
+                      "synod: give `kind` only to delete a whole stream, not with `group`"))
         return;
     struct command command = {.kind = COMMAND_STREAM_CHANGE,
                               .payload = STREAM_PAYLOAD(message_bytes(request->stream),
@@ -141,7 +172,8 @@ static void call_stream_delete(struct call *call, const void *message)
         command.kind = COMMAND_STREAM_GROUP;
         STREAM_COMMAND(&command)->group_change = (struct stream_group){.verb = GROUP_DESTROY};
     }
-    call_submit(call, &command, on_deleted);
+    if (restrict_to_kind(call, &command, request->kind))
+        call_submit(call, &command, on_deleted);
 }
 
 static void on_retried(struct call *call, const struct result *result)
@@ -229,10 +261,11 @@ static void purge(struct call *call, struct bytes message, bool guarded)
         return;
     cut.guards = guards.txn.compares;
     cut.guards_count = guards.txn.compares_count;
-    const struct command command = {
+    struct command command = {
         .kind = cut.delayed || guarded ? COMMAND_STREAM_REMOVE : COMMAND_STREAM_CUT,
         .payload = STREAM_PAYLOAD(message_bytes(request->stream), .cut = cut)};
-    call_submit(call, &command, on_purged);
+    if (restrict_to_kind(call, &command, request->kind))
+        call_submit(call, &command, on_purged);
 }
 
 static void call_stream_purge(struct call *call, struct bytes message)
@@ -248,12 +281,12 @@ static void call_stream_purge_if(struct call *call, struct bytes message)
 const struct method stream_manage_methods[] = {
     {"Configure", "/synod/v1/stream/configure", ACCESS_ASKED, .fresh = true,
      .request = call_stream_configure},
-    {"Delete", "/synod/v1/stream/delete", ACCESS_ASKED, .unlimited = true,
+    {"Delete", "/synod/v1/stream/delete", ACCESS_ASKED, .fresh = true, .unlimited = true,
      .request = call_stream_delete},
     {"Retry", "/synod/v1/stream/retry", ACCESS_ASKED, .request = call_stream_retry},
     {"Purge", "/synod/v1/stream/purge", ACCESS_ASKED, .fresh = true, .unlimited = true,
      .message = call_stream_purge},
-    {"PurgeIf", "/synod/v1/stream/purgeif", ACCESS_ASKED, .unlimited = true,
+    {"PurgeIf", "/synod/v1/stream/purgeif", ACCESS_ASKED, .fresh = true, .unlimited = true,
      .message = call_stream_purge_if},
     {0},
 };

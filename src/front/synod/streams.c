@@ -38,6 +38,16 @@ void stream_reword(const struct call *call, enum status status, enum refusal ref
         failure->text = "synod: a stream may have at most 16384 groups: delete some; a request may "
                         "have at most 4096 entries or IDs, 256 streams, and --max-txn-ops "
                         "operations: send fewer at a time";
+    else if (refusal == REFUSAL_IS_QUEUE)
+        *failure =
+            (struct failure){GRPC_FAILED_PRECONDITION,
+                             "synod: this stream is a queue, not a topic, so nothing was changed: "
+                             "check the name, or use `synod queue` or a call for queues"};
+    else if (refusal == REFUSAL_IS_TOPIC)
+        *failure =
+            (struct failure){GRPC_FAILED_PRECONDITION,
+                             "synod: this stream is a topic, not a queue, so nothing was changed: "
+                             "check the name, or use `synod topic` or a call for topics"};
     else if (call->written && (status == STATUS_TIMEOUT || status == STATUS_STOPPED))
         *failure = (struct failure){GRPC_UNKNOWN, GRPC_OUTCOME_UNKNOWN
                                     ": the write may have been applied, or may be applied later"};

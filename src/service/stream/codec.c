@@ -297,6 +297,8 @@ void code_stream_command(struct codec *c, struct command *whole)
     struct stream_command *command = STREAM_COMMAND(whole);
     code_sized(c, &command->name);
     code_sized(c, &command->group);
+    if (whole->kind == COMMAND_STREAM_TYPED_REMOVE || whole->kind == COMMAND_STREAM_TYPED_CHANGE)
+        code_varint32(c, &command->meant_for, STREAM_TYPE_TOPIC);
     if (kind == COMMAND_STREAM_ADD) {
         code_add(c, &command->add, whole->kind != kind);
     } else if (kind == COMMAND_STREAM_TAKE) {

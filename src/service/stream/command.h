@@ -34,6 +34,10 @@
 #define COMMAND_STREAM_REMOVE COMMAND_KIND(SERVICE_STREAM, 13)
 #define COMMAND_STREAM_SWEEP COMMAND_KIND(SERVICE_STREAM, 14)
 #define CLUSTER_VERSION_JOBS 10
+/* These need CLUSTER_VERSION_STREAM_KINDS. */
+#define COMMAND_STREAM_TYPED_REMOVE COMMAND_KIND(SERVICE_STREAM, 15)
+#define COMMAND_STREAM_TYPED_CHANGE COMMAND_KIND(SERVICE_STREAM, 16)
+#define CLUSTER_VERSION_STREAM_KINDS 11
 
 #define REFUSAL_NO_STREAM REFUSAL(70)
 #define REFUSAL_NO_GROUP REFUSAL(71)
@@ -48,6 +52,8 @@
 #define REFUSAL_STREAM_INVALID REFUSAL(80)
 #define REFUSAL_NOT_LAST REFUSAL(81)
 #define REFUSAL_LATE REFUSAL(82)
+#define REFUSAL_IS_QUEUE REFUSAL(83)
+#define REFUSAL_IS_TOPIC REFUSAL(84)
 
 struct compare;
 struct result;
@@ -391,18 +397,27 @@ struct stream_expire {
     uint64_t ms;         /* from now, capped at CLOCK_MAX; 0: at once; STREAM_NEVER: no expiry */
 };
 
+/* TYPED_REMOVE and TYPED_CHANGE are a REMOVE and a CHANGE that are meant only for a queue, or only
+ * for a topic, so that a wrong name removes nothing. Further refusals: IS_QUEUE, IS_TOPIC. */
+enum stream_type {
+    STREAM_TYPE_ANY,
+    STREAM_TYPE_QUEUE,
+    STREAM_TYPE_TOPIC,
+};
+
 struct stream_command {
-    struct bytes name;  /* of the stream, or the channel; TAKE has its sources instead */
-    struct bytes group; /* of the commands that concern one */
+    struct bytes name;          /* of the stream, or the channel; TAKE has its sources instead */
+    struct bytes group;         /* of the commands that concern one */
+    enum stream_type meant_for; /* only in TYPED_REMOVE and TYPED_CHANGE */
     union {
         struct stream_add add;            /* COMMAND_STREAM_ADD, _PUBLISH */
         struct stream_take take;          /* COMMAND_STREAM_TAKE */
         struct stream_settle settle;      /* COMMAND_STREAM_SETTLE, _REPORT, _HAND_ON */
         struct stream_claim claim;        /* COMMAND_STREAM_CLAIM */
-        struct stream_cut cut;            /* COMMAND_STREAM_CUT, _REMOVE */
+        struct stream_cut cut;            /* COMMAND_STREAM_CUT, _REMOVE, _TYPED_REMOVE */
         struct stream_sweep sweep;        /* COMMAND_STREAM_SWEEP */
         struct stream_group group_change; /* COMMAND_STREAM_GROUP */
-        struct stream_change change;      /* COMMAND_STREAM_CHANGE */
+        struct stream_change change;      /* COMMAND_STREAM_CHANGE, _TYPED_CHANGE */
         struct stream_expire expire;      /* COMMAND_STREAM_EXPIRE */
         struct bytes payload; /* COMMAND_STREAM_BROADCAST. `count`: receivers at this member */
     };
@@ -438,14 +453,16 @@ struct stream_result {
     const struct result *txn;
 };
 
-/* ADD, SETTLE or CUT for the commands that extend them; otherwise the kind itself. */
+/* ADD, SETTLE, CUT or CHANGE for the commands that extend them; otherwise the kind itself. */
 static inline enum command_kind stream_base_kind(enum command_kind kind)
 {
     if (kind == COMMAND_STREAM_PUBLISH)
         return COMMAND_STREAM_ADD;
     if (kind == COMMAND_STREAM_REPORT || kind == COMMAND_STREAM_HAND_ON)
         return COMMAND_STREAM_SETTLE;
-    return kind == COMMAND_STREAM_REMOVE ? COMMAND_STREAM_CUT : kind;
+    if (kind == COMMAND_STREAM_REMOVE || kind == COMMAND_STREAM_TYPED_REMOVE)
+        return COMMAND_STREAM_CUT;
+    return kind == COMMAND_STREAM_TYPED_CHANGE ? COMMAND_STREAM_CHANGE : kind;
 }
 
 #define STREAM_COMMAND(command) PAYLOAD_AS(struct stream_command, command)

@@ -2,6 +2,7 @@
  * commands and the front ends. Counts come from the ranks of rows, so no query scans a stream. */
 #include "service/stream/read.h"
 
+#include "service/stream/letter.h"
 #include "service/stream/rows.h"
 
 /* The key that directly follows the entry's. */
@@ -83,6 +84,31 @@ bool streams_next(const struct keyspace *keys, const struct bytes *after,
     *ret_stream = (struct stream_info){.name = name};
     code_stream(READING(value), ret_stream);
     return true;
+}
+
+/* A dead-letter stream is a topic, but its entries are jobs. No row marks it, so its oldest entry
+ * has to tell. */
+static bool holds_dead_letters(const struct keyspace *keys, const struct stream_info *stream)
+{
+    struct stream_entry oldest;
+    struct letter letter;
+    return streams_entry(keys, stream, stream->first, &oldest) &&
+           letter_read(oldest.fields, true, &letter);
+}
+
+enum refusal streams_type_refusal(const struct keyspace *keys, const struct command *command)
+{
+    const struct stream_command *asked = STREAM_COMMAND(command);
+    struct stream_info stream;
+    if (asked->meant_for == STREAM_TYPE_ANY || !streams_find(keys, asked->name, &stream))
+        return REFUSAL_NONE;
+    if (asked->meant_for == STREAM_TYPE_TOPIC)
+        return stream.settings.queue ? REFUSAL_IS_QUEUE : REFUSAL_NONE;
+    /* A purge of dead letters must also succeed when none is left. */
+    bool removes_nothing = stream_base_kind(command->kind) == COMMAND_STREAM_CUT &&
+                           stream.length + stream.delayed == 0;
+    bool accepted = stream.settings.queue || removes_nothing || holds_dead_letters(keys, &stream);
+    return accepted ? REFUSAL_NONE : REFUSAL_IS_TOPIC;
 }
 
 enum refusal streams_expire_refusal(const struct keyspace *keys,

@@ -75,6 +75,8 @@ bool streams_names_next(struct stream_walk *walk, struct bytes *ret_name);
 bool streams_find(const struct keyspace *keys, struct bytes name, struct stream_info *ret_stream);
 bool streams_next(const struct keyspace *keys, const struct bytes *after,
                   struct stream_info *ret_stream);
+/* IS_QUEUE or IS_TOPIC if the command's stream exists, and is not what the command is meant for. */
+enum refusal streams_type_refusal(const struct keyspace *keys, const struct command *command);
 /* The refusal that this EXPIRE would get at that time. */
 enum refusal streams_expire_refusal(const struct keyspace *keys,
                                     const struct stream_command *command, uint64_t now_ms);

@@ -14,7 +14,7 @@ static const struct command *operation(const struct command *command, struct com
     enum command_kind kind = stream_base_kind(command->kind);
     if (kind == COMMAND_STREAM_ADD && s->add.guards_count > 0)
         buf->txn = (struct txn){.compares = s->add.guards, .compares_count = s->add.guards_count};
-    else if (command->kind == COMMAND_STREAM_REMOVE && s->cut.guards_count > 0)
+    else if (kind == COMMAND_STREAM_CUT && s->cut.guards_count > 0)
         buf->txn = (struct txn){.compares = s->cut.guards, .compares_count = s->cut.guards_count};
     else if (kind == COMMAND_STREAM_SETTLE && s->settle.txn != NULL)
         buf->txn = *s->settle.txn;
@@ -133,7 +133,7 @@ static enum refusal check(const struct command *command)
         check_count(&refusal, s->cut.ids_count);
     } else if (command->kind == COMMAND_STREAM_GROUP) {
         check_group(&refusal, s->name, &s->group_change);
-    } else if (command->kind == COMMAND_STREAM_CHANGE) {
+    } else if (stream_base_kind(command->kind) == COMMAND_STREAM_CHANGE) {
         check_ms(&refusal, s->change.settings.max_age_ms);
         check_ms(&refusal, s->change.settings.repeat_window_ms);
         check_count(&refusal, s->change.also_count);
@@ -157,7 +157,8 @@ static enum refusal authorize(const struct authority *authority, const struct co
     const struct stream_command *s = STREAM_COMMAND(command);
     enum refusal refusal = REFUSAL_NONE;
     struct command txn;
-    if (command->kind == COMMAND_STREAM_CHANGE && s->change.verb == STREAM_DELETE_ALL)
+    bool changes = stream_base_kind(command->kind) == COMMAND_STREAM_CHANGE;
+    if (changes && s->change.verb == STREAM_DELETE_ALL)
         return authorize_root(authority, command->who);
     if (command->kind == COMMAND_STREAM_SWEEP)
         return authorize_administration(authority, command);
@@ -171,7 +172,7 @@ static enum refusal authorize(const struct authority *authority, const struct co
     bool diverts = command->kind == COMMAND_STREAM_GROUP && s->group_change.settings.dead.size > 0;
     refusal = may_change(authority, command->who, s->name,
                          diverts || command->kind == COMMAND_STREAM_CLAIM);
-    uint32_t further = command->kind == COMMAND_STREAM_CHANGE ? s->change.also_count : 0;
+    uint32_t further = changes ? s->change.also_count : 0;
     for (uint32_t i = 0; i < further && refusal == REFUSAL_NONE; i++)
         refusal = may_change(authority, command->who, s->change.also[i], false);
     further = command->kind == COMMAND_STREAM_HAND_ON ? s->settle.next_count : 0;
@@ -309,8 +310,9 @@ static enum refusal apply(struct machine *machine, const struct command *command
     /* Next jobs may use more of the quota than publishers, so that a pipeline can drain. */
     if (a.kind == COMMAND_STREAM_HAND_ON && !apply_has_space(&a, cost_next(command)))
         return REFUSAL_NO_SPACE;
-    enum refusal refusal =
-        appliers[INDEX_OF(stream_base_kind(a.kind))](&a, STREAM_COMMAND(command));
+    enum refusal refusal = streams_type_refusal(a.keys, command);
+    if (refusal == REFUSAL_NONE)
+        refusal = appliers[INDEX_OF(stream_base_kind(a.kind))](&a, STREAM_COMMAND(command));
     if (refusal == REFUSAL_NONE)
         apply_close(&a);
     if (a.budget < STREAM_WORK_MAX)
@@ -354,6 +356,7 @@ static uint32_t fire(struct machine *machine)
     .authorize = authorize, .apply = apply, .describe = describe
 #define COMMON .cluster_version = STREAM_CLUSTER_VERSION, HOOKS
 #define JOBS .cluster_version = CLUSTER_VERSION_JOBS, HOOKS
+#define TYPED .cluster_version = CLUSTER_VERSION_STREAM_KINDS, HOOKS
 
 /* Taking, settling, trimming, deleting and expiring cost nothing, because they free space when the
  * quota is used up. */
@@ -376,6 +379,8 @@ static const struct command_type types[] = {
                                           .timed = true, .cost = cost_next},
     [INDEX_OF(COMMAND_STREAM_REMOVE)] = {JOBS},
     [INDEX_OF(COMMAND_STREAM_SWEEP)] = {JOBS, .capped = true, .timed = true},
+    [INDEX_OF(COMMAND_STREAM_TYPED_REMOVE)] = {TYPED},
+    [INDEX_OF(COMMAND_STREAM_TYPED_CHANGE)] = {TYPED, .cost = cost_change},
 };
 
 const struct service stream_service = {

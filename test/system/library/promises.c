@@ -229,6 +229,21 @@ static void deleted_queue(struct synod *db)
     MUST(describe(db, "made")->queue);
 }
 
+static void wrong_kinds(struct synod *db)
+{
+    GOOD(synod_push(db, T("kind/q"), T("x"), nullptr));
+    GOOD(synod_publish(db, T("kind/t"), T("x"), nullptr));
+    struct synod_task *slips[] = {synod_trim_as(db, SYNOD_TOPIC, T("kind/q"), nullptr, nullptr, 0),
+                                  synod_trim_as(db, SYNOD_QUEUE, T("kind/t"), nullptr, nullptr, 0),
+                                  synod_delete_as(db, SYNOD_TOPIC, T("kind/q")),
+                                  synod_delete_as(db, SYNOD_QUEUE, T("kind/t"))};
+    for (size_t i = 0; i < sizeof slips / sizeof *slips; i++)
+        MUST(NEXT(slips[i], SYNOD_REFUSED)->grpc_code == 9);
+    NEXT(synod_delete_as(db, SYNOD_TOPIC + 1, T("kind/q")), SYNOD_INVALID);
+    MUST(GOOD(synod_trim_as(db, SYNOD_QUEUE, T("kind/q"), nullptr, nullptr, 0))->total == 1);
+    MUST(GOOD(synod_delete_as(db, SYNOD_TOPIC, T("kind/t")))->total == 1);
+}
+
 static void run_time_limit(struct synod *db)
 {
     GOOD(synod_push(db, T("slow"), T("x"), NULL));
@@ -316,10 +331,22 @@ static void streams(struct synod *db)
     barriers(db);
     batches(db);
     deleted_queue(db);
+    wrong_kinds(db);
     run_time_limit(db);
     unstarted_jobs(db);
     conditions(db);
     next_jobs(db);
+}
+
+static void all_keys(struct synod *db)
+{
+    GOOD(synod_put(db, T("kept"), T("x"), 0));
+    struct synod_operation slip = {SYNOD_DELETE, .keys = synod_prefix("")};
+    NEXT(synod_delete(db, slip.keys), SYNOD_INVALID);
+    NEXT(synod_delete(db, (struct synod_keys){.key = T(""), .end = {"", 1}}), SYNOD_INVALID);
+    NEXT(synod_txn(db, &(struct synod_transaction){.otherwise = &slip, 1}), SYNOD_INVALID);
+    MUST(GOOD(synod_delete(db, synod_all_keys()))->total == 1);
+    MUST(GOOD(synod_get(db, synod_all_keys(), nullptr))->total == 0);
 }
 
 static void *add_under_lock(void *db)
@@ -352,6 +379,7 @@ int main(int argc, char **argv)
     (void)argv;
     struct synod_config config = synod_environment();
     struct synod *db = synod_open(&config, NULL);
+    all_keys(db);
     keys(db);
     slow_watcher(db);
     locks(db);

@@ -56,7 +56,7 @@ async function trim(stream) {
   const keep = make("input", {id: "keep", type: "number", min: 1, value: 1000, "aria-label": "Entries to keep"});
   if (!await confirmed("Trim this topic?", decode(stream), "All but this many of its newest entries are deleted. This cannot be undone.", "Trim", keep)) return;
   if (!keep.value || !keep.checkValidity()) throw refusal("enter a whole number of at least 1");
-  return `Removed ${plural(await purgeAll({stream, keep: keep.valueAsNumber}), "entry", "entries")}.`;
+  return `Removed ${plural(await purgeAll({stream, kind: "KIND_TOPIC", keep: keep.valueAsNumber}), "entry", "entries")}.`;
 }
 
 // Changes when a job comes, goes or changes its state, and not as jobs age.
@@ -70,7 +70,8 @@ async function streamPanel(stream, chosen = {}) {
     const {length = 0, last_id: upto, delayed = 0} = await describe();
     if (!await confirmed(`Purge this ${kind}?`, decode(stream), `This deletes ${plural(+length + +delayed, "entry", "entries")} for all groups, ` +
       "including any that are delayed or in progress. This cannot be undone.", "Purge")) return;
-    const total = (delayed ? await purgeAll({stream, delayed: true}) : 0) + (length ? await purgeAll({stream, upto}) : 0);
+    const meant = {stream, kind: `KIND_${kind.toUpperCase()}`};  // another stream may have the name by now
+    const total = (delayed ? await purgeAll({...meant, delayed: true}) : 0) + (length ? await purgeAll({...meant, upto}) : 0);
     return `Purged ${plural(total, "entry", "entries")}.`;
   }
   const outdated = make("p", {id: "outdated", role: "status"});

@@ -194,7 +194,17 @@ def expiry_and_dead_letters(rig, db):
     hasty.push("on its way")
     rig.check("a timeout does not abandon a job that is on its way", hasty.take(1e-6) is not None)
     rig.check("the settings are stored", "--hold 1m30s --max-deliveries 2" in (shown := rig.command("queue", "show", "poison")), shown)
-    rig.raises("a transaction cannot delete the empty prefix", ValueError, lambda: db.transaction(then=[synod.Delete("", prefix=True)]))
+
+
+def all_keys(rig, db):
+    for name, delete in (("delete_prefix()", lambda **more: db.delete_prefix("", **more)),
+                         ("delete_range()", lambda **more: db.delete_range("", None, **more)),
+                         ("Delete", lambda **more: db.transaction(then=[Delete("", prefix=True, **more)]))):
+        db.put("kept", "v")
+        rig.raises(f"{name} refuses to select every key", ValueError, delete, "all_keys=True")
+        rig.check("and deletes nothing", db.get("kept") is not None)
+        delete(all_keys=True)
+        rig.check.equal("unless that is confirmed", db.count(""), 0)
 
 
 def examples_are_typed(rig):
@@ -238,6 +248,6 @@ def test(rig):
     rig.check.equal("the examples of the README", (status, errors), (0, ""))
     mirror(rig)
     with synod.connect(rig.cluster.endpoints, timeout=PATIENCE) as db:
-        for part in keys, watches, locks, queues, expiry_and_dead_letters, threads:
+        for part in keys, watches, locks, queues, expiry_and_dead_letters, threads, all_keys:
             part(rig, db)
     typed.result()

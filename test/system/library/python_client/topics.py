@@ -1,4 +1,4 @@
-"""Topics: conditional publishes, followers, gaps and restores."""
+"""Topics: conditional publishes, followers, gaps, restores and wrong names."""
 import asyncio
 
 import cluster
@@ -48,6 +48,18 @@ def publishing(rig, db):
         rig.raises(name, kind, call)
 
 
+def wrong_names(rig, db):
+    queue, topic = db.queue("app/slip-jobs"), db.topic("app/slip-news")
+    queue.push("job")
+    topic.publish("news")
+    no_topic, no_queue = db.topic("app/slip-jobs"), db.queue("app/slip-news")
+    for name, call in ("trim", no_topic.trim), ("delete", no_topic.delete), ("configure", lambda: no_topic.configure(max_length=1)):
+        rig.raises(f"a topic's {name}() refuses a queue", synod.RefusedError, call, "is a queue")
+    for name, call in ("purge", no_queue.purge), ("delete", no_queue.delete):
+        rig.raises(f"a queue's {name}() refuses a topic", synod.RefusedError, call, "is a topic")
+    rig.check.equal("both keep their entries", (queue.info().depth, topic.info().length), (1, 1))
+
+
 def restore(rig):
     made, backup = team.own_cluster(rig, "topics"), f"{rig.run.folder}/topics.db"
     with synod.connect(made.endpoints) as db:
@@ -88,5 +100,6 @@ async def with_asyncio(rig):
 def test(rig):
     with synod.connect() as db:
         publishing(rig, db)
+        wrong_names(rig, db)
     asyncio.run(with_asyncio(rig))
     restore(rig)
