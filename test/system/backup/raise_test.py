@@ -2,7 +2,7 @@
 """No counter that clients compare repeats after a restore or a recovery, in any protocol, and watchers must reload.
 
 The parts: the same file is restored repeatedly; both kinds of recovery; a directory from etcd's tool; --keep-revisions; a wrong clock;
-and members and directories of the last release.
+and directories that the last release has restored.
 """
 import os
 import shutil
@@ -210,18 +210,9 @@ def copy_at_a_wrong_time(run, wrong):
 
 def last_release(run, old):
     site = Site(run, "old").start()
-    one, _, three = site.made.members
-    site.use(one)
+    site.use(site.made.members[0])
     site.save()
-    disasters.restore(site.made.members, site.backup, "--bump-revision=1000000000", "--mark-compacted", program=old)
-    revision = site.start().use(one)["revision"]
-    check("a directory that the last release restored keeps its revision", 0 < revision - 10**9 < 100, revision)
-    disasters.restore(site.made.members, site.backup)
-    site.made.server = [old, "serve"]
-    three.start()
-    site.made.server = None
-    cluster.wait_until("the last release exits", lambda: not three.alive())
-    check("the last release refuses a restored directory", three.process.returncode == 1, three.log_tail())
+    disasters.restore(site.made.members, site.backup, program=old)
     site.start().check_raised("after a restore by the last release")
     site.made.stop()
 

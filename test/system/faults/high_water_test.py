@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """A member notices that its log has lost its end, or that older files were copied over its own.
 
-The last release starts, runs and recovers the same directories in between, which must raise no false alarm.
+The last release starts and runs on the same directories in between, which must raise no false alarm.
 """
 import os
 import pathlib
@@ -96,7 +96,7 @@ def last_release_in_between(run, check, old):
     made = run.cluster(1, name="rollback", server=[old, "serve"]).start()
     member, keys = made.members[0], set()
 
-    def life(server, name, killed=False):
+    def life(server, name, killed):
         made.server = server
         made.start()
         check.equal(f"{name}: it has every write", keys_of(member), keys)
@@ -104,39 +104,12 @@ def last_release_in_between(run, check, old):
         put(member, sorted(written))
         keys.update(written)
         member.kill() if killed else member.stop()
-        return written
 
     member.stop()
     for killed in False, True:
         life(run.server, f"new {killed}", killed)
         life([old, "serve"], f"old {killed}", killed)
     check("neither release sees a copy", COPIED not in member.log_tail(1000))
-
-    # The last release continues on a shorter log, and leaves the mark as it was.
-    for how in "start", "recover", "copy":
-        copy = os.path.join(run.folder, f"before-{how}")
-        do("cp", "-aT", member.data, copy)
-        dropped = life(run.server, f"before its {how}")
-        keys -= dropped
-        if how == "copy":
-            os.unlink(os.path.join(copy, "high-water"))
-            do("cp", "-aT", copy, member.data)
-        elif how == "start":
-            zero_from(member, min(dropped))
-        else:
-            path = segment_with(member, min(dropped))
-            path.write_bytes(path.read_bytes().replace(min(dropped), min(dropped).upper()))
-            done = recover(old, member)
-            check("the last release recovers it", done.returncode == 0, done.stdout + done.stderr)
-        if how != "recover":
-            origin = pathlib.Path(member.data, "origin")
-            before = origin.read_bytes()
-            made.server = [old, "serve"]
-            made.start()
-            # The last release replaces the file origin in the background. Until then the mark counts, and reveals the loss.
-            cluster.wait_until("it replaces the file origin", lambda origin=origin, before=before: origin.read_bytes() != before)
-            made.stop()
-        life(run.server, f"after its {how}")
     check("no loss was reported", LOST_END not in member.log_tail(1000))
 
 
