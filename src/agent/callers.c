@@ -201,10 +201,13 @@ static void on_request(struct call *call, const struct route_request *request)
     relay->prefers_text = request_prefers(request, "text/plain");
     if (reads && take_own_read(agent, call, &message))
         return;
-    if (!call_hold_input(call, request->body.size, 0)) {
+    if (!message.repeatable && call_is_late(call, PAUSE_PATIENCE_MS)) {
+        http_respond_text(call, 500, AGENT_PAUSED);
+    } else if (!call_hold_input(call, request->body.size, 0)) {
         call_fault(call, FAULT_OVERLOADED);
     } else if (!change_accept(agent, call, request->path, &message) &&
                !ttl_report_accept(agent, call, &message)) {
+        message.writer = message.repeatable ? NULL : call;
         relay->request = agent_request_new(agent, &message, on_answer, call);
         if (creates_session)
             list_push(&agent->sync.creations, &relay->creation);

@@ -138,7 +138,10 @@ struct message {
     uint64_t timeout_ms; /* beyond that; 0: the default */
     /* Not 0: a write that is repeatable until this time, and loses its worth with each delay. */
     uint64_t repeat_until_ms;
+    struct call *writer; /* the caller that waits for this write, and outlives it; or NULL */
 };
+
+#define AGENT_PAUSED "This agent was paused. Nothing was changed. Try again."
 
 typedef void link_done_fn(void *owner, const struct http_client *client);
 /* As http_reply_options.on_body. It may abandon the link. */

@@ -1,6 +1,7 @@
 /* Sends a request to the current member. After a failover, a read is repeated at the next one.
  *
- * Invariant: a message that is not `repeatable` is written to at most one connection. */
+ * Invariant: a message that is not `repeatable` is written to a second connection only if a member
+ * has answered that it changed nothing. */
 #include "agent/internal.h"
 
 #define TIMEOUT_MS 30000U
@@ -143,6 +144,12 @@ static void roam(struct agent_request *request)
     liveness_member_lost(request->upstream);
 }
 
+static bool refused_after_pause(const struct http_reply *reply)
+{
+    return reply->status == 500 &&
+           bytes_begin(buffer_bytes(&reply->body), bytes_text(GRPC_MEMBER_PAUSED));
+}
+
 /* Status 500 can mean that the member is stopping, is cut off, or has had no leader since its
  * start. The next renewal shows that. */
 static void on_response(void *owner, const struct http_client *client)
@@ -156,6 +163,8 @@ static void on_response(void *owner, const struct http_client *client)
     }
     if (reply->outcome != HTTP_OUTCOME_OK) {
         on_lost(request, client);
+    } else if (refused_after_pause(reply) && ++request->losses < LOSSES_MAX) {
+        request->upstream = NULL; /* it counts as unsent */
     } else if (reply->status == 500 && may_roam(request)) {
         roam(request);
     } else if (reply->status == 500 && request->message.repeatable && !request->returned &&
@@ -245,6 +254,9 @@ static void advance(struct agent_request *request)
                      (moves && now >= request->sent_ms + ABANDON_MS);
     if (is_fenced(request) || (liveness_cut_off(agent) && !receiving)) {
         fail_fenced(request);
+    } else if (moves && !sent && message->writer != NULL &&
+               call_is_late(message->writer, PAUSE_PATIENCE_MS)) {
+        finish(request, (struct answer){.status = 500, .body = bytes_text(AGENT_PAUSED)});
     } else if (moves && !spent && (!sent || message->repeatable)) {
         link_abandon(&request->link);
         send_to(request, upstream, now);

@@ -1,6 +1,8 @@
-/* The output of a stream that waits in the kernel (net.h). */
+/* The output and the input of a stream that wait in the kernel (net.h). */
 #include "net/net.h"
 
+#include <netinet/tcp.h>
+#include <poll.h>
 #include <sys/ioctl.h>
 
 /* From <linux/sockios.h>, which a musl toolchain may lack. The same on every architecture. */
@@ -39,6 +41,37 @@ bool net_stream_delivering(struct net_stream *stream)
     if (delivering || now < stream->delivered)
         stream->delivered = now;
     return delivering;
+}
+
+size_t net_stream_unread(const struct net_stream *stream)
+{
+    int size = 0;
+    return ioctl(descriptor(stream), FIONREAD, &size) == 0 ? (size_t)size : 0;
+}
+
+static bool polls_ready(int file, short events)
+{
+    return poll(&(struct pollfd){.fd = file, .events = events}, 1, 0) == 1;
+}
+
+bool net_stream_hung_up(const struct net_stream *stream)
+{
+    return polls_ready(descriptor(stream), POLLRDHUP);
+}
+
+bool net_stream_silence(const struct net_stream *stream, uint64_t *ret_ms)
+{
+    struct tcp_info info = {0};
+    socklen_t size = sizeof info;
+    bool known = getsockopt(descriptor(stream), IPPROTO_TCP, TCP_INFO, &info, &size) == 0;
+    *ret_ms = info.tcpi_last_data_recv;
+    return known;
+}
+
+bool net_listener_has_queue(const union net_handle *listener)
+{
+    uv_os_fd_t file;
+    return uv_fileno(&listener->any, &file) == 0 && polls_ready(file, POLLIN);
 }
 
 void net_stream_limit_unsent(struct net_stream *stream, int size)

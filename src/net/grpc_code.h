@@ -48,4 +48,9 @@ const char *grpc_code_name(unsigned code);
 #define GRPC_PREFIX_MOVING                                                                         \
     GRPC_PREFIX_MOVING_HEAD ": nothing was changed; retry, or see `synod shard list`"
 
+/* Whole texts, with GRPC_UNAVAILABLE. The request may be sent again at once. */
+#define GRPC_MEMBER_PAUSED                                                                         \
+    "synod: this member was paused or had fallen behind: nothing was changed, retry"
+#define GRPC_PROXY_PAUSED "synod: this proxy was paused: nothing was changed, retry"
+
 #endif

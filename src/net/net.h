@@ -130,6 +130,12 @@ bool net_stream_backlogged(const struct net_stream *stream);
 bool net_stream_delivering(struct net_stream *stream);
 /* Writes to a TCP socket wait while the kernel has about this many bytes that it has not sent. */
 void net_stream_limit_unsent(struct net_stream *stream, int size);
+/* How many bytes of input wait in the kernel. */
+size_t net_stream_unread(const struct net_stream *stream);
+/* Has the other side closed or reset the connection, even if input is still unread? */
+bool net_stream_hung_up(const struct net_stream *stream);
+/* The time since the kernel last received input. False: it is unknown, as for a Unix socket. */
+bool net_stream_silence(const struct net_stream *stream, uint64_t *ret_ms);
 /* Closing will reset the connection, so that the kernel frees its unsent output at once. */
 void net_stream_discard_on_close(struct net_stream *stream);
 /* Takes what was written to a detached stream. */
@@ -159,5 +165,7 @@ void net_handoff_close(const struct net_handoff *handoff);
  * must be closed with uv_close even if this fails. */
 int net_listen(union net_handle *listener, uv_loop_t *loop, const struct sockaddr_storage *at,
                int backlog, uv_connection_cb on_connection);
+/* Do connections wait in the kernel to be accepted? */
+bool net_listener_has_queue(const union net_handle *listener);
 
 #endif

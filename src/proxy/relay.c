@@ -77,6 +77,10 @@ static void relay_start(struct relay *relay)
     struct proxy *proxy = relay->proxy;
     struct upstream *upstream = route_upstream(&proxy->route);
     const struct method *method = call_method(relay->call);
+    if (!relay->repeatable && call_is_late(relay->call, PAUSE_PATIENCE_MS)) {
+        call_fail_text(relay->call, GRPC_UNAVAILABLE, GRPC_PROXY_PAUSED);
+        return;
+    }
     struct grpc_connection *lane =
         upstream_lane(upstream, method_lasts(method) ? LANE_STREAMS : LANE_CALLS);
     relay->out.needs_leader = relay->call->needs_leader;
@@ -265,8 +269,9 @@ static bool may_repeat(const struct relay *relay, const struct grpc_status *stat
     return relay->repeatable || !status->sent;
 }
 
-/* A fence has refused the request, so it can be sent again. etcd's fence is its CORRUPT alarm. A
- * login is held too, because all clients share the member's limit for one connection. */
+/* A fence, or a member after a pause, has refused the request, so it can be sent again. etcd's
+ * fence is its CORRUPT alarm. A login is held too, because all clients share the member's limit for
+ * one connection. */
 static bool hold_refused(struct relay *relay, const struct grpc_status *status)
 {
     struct route *route = &relay->proxy->route;
@@ -282,6 +287,10 @@ static bool hold_refused(struct relay *relay, const struct grpc_status *status)
         relay->refusal = corrupt ? REFUSAL_CORRUPT : REFUSAL_PREFIX_MOVING;
         relay->retry_ms = proxy_now(relay->proxy) + REFUSED_MS;
         route_hurry(route);
+    } else if (strcmp(status->message, GRPC_MEMBER_PAUSED) == 0 && !relay->responding &&
+               !relay->forgotten) {
+        relay->deadline_ms = 0; /* the pause may have used up an earlier wait */
+        relay->retry_ms = proxy_now(relay->proxy) + REFUSED_MS;
     } else if (relay->method->forwarding == FORWARD_LOGIN &&
                status->code == GRPC_RESOURCE_EXHAUSTED) {
         relay->retry_ms = proxy_now(relay->proxy) + REFUSED_MS;

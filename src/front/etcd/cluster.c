@@ -215,6 +215,8 @@ static void change_members(struct call *call, const struct member_change *change
         text_json(&fields, change->peer_urls[0]);
     }
     audit_fields(call, &fields);
+    if (!call_require_timely(call))
+        return;
     state->verb = change->verb;
     state->id = change->id;
     call_ask(call, on_change_chosen);

@@ -263,6 +263,8 @@ static void call_move_leader(struct call *call, const void *message)
         call_fail(call, failure_not_leader);
         return;
     }
+    if (!call_require_timely(call))
+        return;
     call_ask(call, on_transferred);
     replica_transfer(front->replica, &call->request, request->targetid);
 }

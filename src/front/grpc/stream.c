@@ -67,6 +67,7 @@ static void on_deadline(struct timer *timer)
 static void set_deadline(struct rpc *rpc)
 {
     uint64_t ms = rpc->timeout_ns / MILLISECOND + 1;
+    rpc->call.stream.timeout_ms = ms;
     timer_init(&rpc->call.stream.deadline, on_deadline);
     timer_set(&io_of(rpc)->timers, &rpc->call.stream.deadline, ms + ms / 1000);
 }
@@ -498,6 +499,8 @@ struct rpc *rpc_new(struct front_session *session, struct http2 *http2, int32_t 
     struct rpc *rpc = rpc_of(stream_new(session, &rpc_ops));
     rpc->http2 = http2;
     rpc->id = id;
+    if (http2 != NULL)
+        pause_hold(&rpc->call.stream);
     list_init(&rpc->pinged);
     framing_init(&rpc->framing, io->mem, io->front->config.request_bytes_max + FRONT_MESSAGE_SLACK);
     buffer_init(&rpc->backlog, io->mem, SIZE_MAX / 2);

@@ -393,6 +393,11 @@ static void submit(struct redis_request *request)
     struct command command;
     if (!redis_plan(request, &command))
         return;
+    /* A command that is submitted again, for its next part, has changed something already. */
+    if (request->confirms == 0 && call_is_late(request->client->call, PAUSE_PATIENCE_MS)) {
+        (void)redis_allowed(request, REFUSAL_LATE);
+        return;
+    }
     if (front_leaderless(front->carrier)) {
         (void)redis_succeeded(request, STATUS_NO_LEADER, false);
         return;

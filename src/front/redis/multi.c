@@ -210,6 +210,10 @@ void redis_exec(struct redis_request *request, struct resp *out)
         run_steps(request);
         return;
     }
+    if (call_is_late(client->call, PAUSE_PATIENCE_MS)) {
+        (void)redis_allowed(request, REFUSAL_LATE);
+        return;
+    }
     for (uint32_t i = 1; i < count; i++)
         container_of(requests[i], struct redis_request, request)->unsure = true;
     requests[0] = redis_begin(request, on_result);

@@ -560,13 +560,17 @@ bool call_may_submit(struct call *call, const struct command *command)
         return false; /* it was cancelled while its password was hashed, and is already audited */
     audit_command(call, command);
     call->meter.write = true;
+    bool renews = false;
     /* A put is never exempt, and too frequent to ask. */
     if (command->kind != COMMAND_PUT) {
         const struct command_type *type = command_type(command->kind);
-        call->meter.exempt |= !type->data || type->renews || rates_exempts(command);
+        renews = type->renews;
+        call->meter.exempt |= !type->data || renews || rates_exempts(command);
     }
     meter_command(call, command);
-    return call_passes(call, call_admit(call, command)) && rates_admit(call) &&
+    /* A late renewal overwrites nothing. */
+    return (renews || call_require_timely(call)) && call_passes(call, call_admit(call, command)) &&
+           rates_admit(call) &&
            (call->front->space_limits == NULL || rates_exempts(command) ||
             space_limits_admit(call, command));
 }

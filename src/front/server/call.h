@@ -199,6 +199,15 @@ bool call_require_store(struct call *call);
 /* Copies the current message, and handles it after a linearizable read. */
 void call_postpone(struct call *call, struct bytes message);
 
+/* --- Pauses (pause.c) --------------------------------------------------------------------------*/
+
+/* Has the request waited through a pause, after which its client may have given up? A write must
+ * then be refused. `patience_ms` stands in for a deadline that the client has not named. */
+bool call_is_late(struct call *call, uint64_t patience_ms);
+/* False, and the call has failed with failure_paused, if its first write is late. */
+bool call_require_timely(struct call *call);
+extern const struct failure failure_paused;
+
 /* --- Moved prefixes (fence.c) ------------------------------------------------------------------*/
 
 /* These return REFUSAL_NONE or one of the refusals of machine/fence.h, based on the current state.

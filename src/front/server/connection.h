@@ -70,6 +70,8 @@ struct front_socket {
     struct list dirty;
     struct list spare;     /* in front->spares, or in no list */
     struct list postponed; /* in front->postponed, or in no list */
+    struct list unsettled; /* in io->pauses.sockets, or in no list */
+    struct waited waited;
     struct host *host;
     struct io_thread *io;
     struct net_stream stream;
@@ -97,10 +99,19 @@ struct front_socket {
     bool of_status;   /* as its listener; it then stays on the core thread */
     bool reads_first; /* a blocked write has ended, and the socket was not polled since */
     bool was_postponed;
+    bool hung_up;   /* after a pause, the kernel had the end of its input */
     bool close_due; /* its connection has ended, and it waits to be closed */
     bool closing;
     bool ending;  /* further input is ignored */
     bool aborted; /* close at the end of this loop iteration, without waiting for the client */
+};
+
+/* A connection on its way to another I/O thread. */
+struct adoption {
+    struct net_handoff handoff;
+    struct host *host; /* held for it */
+    struct waited waited;
+    uint64_t heard_ms; /* when the bytes arrived that were read of it */
 };
 
 /* Accepts one connection from a listener. */
@@ -111,9 +122,8 @@ void front_sockets_resume(struct front *front);
  * appends it to `into`. */
 struct front_socket *front_socket_detached(struct io_thread *io);
 void front_socket_take(struct front_socket *socket, struct buffer *into);
-/* Takes over a connection whose first `bytes` another I/O thread has read, and a hold on its host.
- */
-void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff, struct host *host,
+/* Takes over a connection whose first `bytes` another I/O thread has read. */
+void front_socket_adopt(struct io_thread *io, const struct adoption *adoption,
                         struct front_protocol *protocol, struct bytes bytes);
 /* Starts or pauses reading. */
 void front_socket_read(struct front_socket *socket, bool on);
@@ -166,6 +176,8 @@ struct front_session {
     _Atomic uint64_t input_bytes; /* held of the input budget, by both threads */
     _Atomic bool delayed;         /* a rate limit delays its next request */
     _Atomic bool paced;           /* a delayed request has started since the last idle timeout */
+    _Atomic uint64_t heard_ms;    /* when its newest input arrived (pause.h) */
+    _Atomic uint64_t hung_up_ms;  /* when the client was found to send no more; or 0 */
     uint64_t parse_iteration;     /* for a transport that limits parsing per loop iteration: */
     size_t parse_cost;            /* the work done in that iteration */
 };
@@ -173,6 +185,8 @@ struct front_session {
 struct front_session *front_session_open(struct front_socket *socket, bool with_subject);
 /* Ends all its streams and drops the socket's hold. */
 void front_session_close(struct front_session *session);
+/* The client sends no more. */
+void front_session_hang_up(struct front_session *session);
 /* These tell the core that a write keeps `size` bytes in memory, and that it has ended. */
 void front_session_block(struct front_session *session, size_t size);
 void front_session_unblock(struct front_session *session);
@@ -219,12 +233,16 @@ struct stream {
     struct buffer token;         /* the authentication token; empty: none */
     struct buffer scope;         /* the prefix of the proxy that sent it (machine/fence.h) */
     int64_t foreign_lease;       /* of its last command (fence_foreign_lease) */
+    uint64_t arrived_ms;         /* the earliest that its request may have arrived (pause.h) */
+    uint64_t timeout_ms;         /* that its client has named; or 0 */
     bool scoped;                 /* a proxy sent it */
     bool old_etcd_client;        /* it says that it is etcd's Go client 3.4 or 3.5 */
     bool ignores_certificate;    /* the client certificate does not authenticate this call */
     bool converts_output;        /* its transport collects each message, within the input budget */
 
     _Atomic bool awaits_input; /* raw: the core holds the first part of a large request */
+    _Atomic bool abandoned;    /* it has failed or is gone, which the core may not have heard yet */
+    bool unsettled;            /* it is `held` by pause_hold */
     bool held;                 /* a message is with the core, and the next one must wait */
     uint8_t burst;             /* how many more messages need not wait (method.bursts) */
     bool taken;                /* a unary call has its message */

@@ -247,6 +247,7 @@ struct front_listener {
     bool tls;       /* accepts connections with TLS */
     bool of_status; /* see front_config.status_urls_count */
     bool paused;    /* it holds a connection for the next loop iteration, and is not polled */
+    bool unsettled; /* its queue may have connections from a pause (pause.h) */
     union net_handle handle;
 };
 

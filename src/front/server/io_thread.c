@@ -189,15 +189,12 @@ void io_post(struct io_thread *io, const struct mail *mail, struct bytes bytes)
 
 static void io_adopt(struct io_thread *io, struct front_protocol *protocol, struct bytes bytes)
 {
-    struct net_handoff handoff;
-    memcpy(&handoff, bytes.data, sizeof handoff);
-    struct host *host;
-    memcpy((void *)&host, bytes.data + sizeof handoff, sizeof(struct host *));
-    struct bytes read = bytes_from(bytes, sizeof handoff + sizeof(struct host *));
+    struct adoption adoption;
+    memcpy(&adoption, bytes.data, sizeof adoption);
     if (io->closing)
-        net_handoff_close(&handoff);
+        net_handoff_close(&adoption.handoff);
     else
-        front_socket_adopt(io, &handoff, host, protocol, read);
+        front_socket_adopt(io, &adoption, protocol, bytes_from(bytes, sizeof adoption));
 }
 
 static void close_revoked(struct io_thread *io)
@@ -333,6 +330,7 @@ void io_run_woken(struct io_thread *io)
 {
     struct list woken;
     io->iteration++;
+    pauses_settle(io);
     list_init(&woken);
     list_splice(&woken, &io->woken);
     while (!list_empty(&woken)) {
@@ -416,6 +414,7 @@ void io_open(struct io_thread *io, struct front *front, uv_loop_t *loop, struct 
     if (is_first(io))
         (void)uv_check_start(&io->check, on_check);
     io->handles += 4;
+    pauses_open(io);
 }
 
 static void on_wake(uv_async_t *wake)
@@ -496,6 +495,7 @@ void io_check_end(struct io_thread *io)
     if (is_first(io) && io->front->threads_left > 0)
         return;
     io->ending = true;
+    timer_clear(&io->timers, &io->pause_timer);
     uv_close((uv_handle_t *)&io->timers.handle, on_own_handle_closed);
     uv_close((uv_handle_t *)&io->prepare, on_own_handle_closed);
     uv_close((uv_handle_t *)&io->check, on_own_handle_closed);

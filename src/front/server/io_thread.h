@@ -13,6 +13,7 @@
 #define SYNOD_FRONT_SERVER_IO_THREAD_H
 
 #include "front/server/hosts.h"
+#include "front/server/pause.h"
 #include "front/server/server.h"
 #include "net/net.h"
 #include "net/rpc_methods.h"
@@ -107,7 +108,7 @@ enum io_action {
     /* The rest is not for a call. */
     ACTION_EVICT,        /* for a session: close its connection, and discard its output */
     ACTION_UNBLOCKED,    /* for a session: answers EVENT_UNBLOCKED */
-    ACTION_ADOPT,        /* a connection: its descriptor, its host, and what was read of it */
+    ACTION_ADOPT,        /* a connection: a struct adoption, and what was read of it */
     ACTION_STOP,         /* no new calls; streams end */
     ACTION_CLOSE,        /* everything ends now */
     ACTION_MARK,         /* answer with EVENT_CAUGHT_UP */
@@ -171,6 +172,8 @@ struct io_thread {
     uv_prepare_t prepare;
     uv_check_t check;
     uv_idle_t idle; /* keeps the loop from sleeping while work is pending */
+    struct pauses pauses;
+    struct timer pause_timer;
 
     struct list sockets;
     uint32_t closes;       /* sockets that were due to close, since the last flush began */

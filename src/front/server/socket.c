@@ -55,6 +55,7 @@ static struct front_socket *socket_new(struct io_thread *io, struct front_protoc
     list_init(&socket->dirty);
     list_init(&socket->spare);
     list_init(&socket->postponed);
+    list_init(&socket->unsettled);
     list_push(&io->sockets, &socket->link);
     timer_init(&socket->timer, on_timer);
     input_init(socket);
@@ -88,6 +89,7 @@ void front_socket_close(struct front_socket *socket)
         socket->io->front->spares_count--;
     list_remove(&socket->spare);
     list_remove(&socket->postponed);
+    list_remove(&socket->unsettled);
     if (socket->session != NULL)
         front_session_close(socket->session);
     timer_clear(&socket->io->timers, &socket->timer);
@@ -113,10 +115,14 @@ static const struct transport *recognize(const struct front_protocol *protocol, 
     panic("the last transport of a protocol must accept any input");
 }
 
-static void open_transport(struct front_socket *socket, const struct transport *transport)
+static void open_transport(struct front_socket *socket, const struct transport *transport,
+                           uint64_t heard_ms)
 {
     socket->transport = transport;
     socket->session = front_session_open(socket, transport == &raw_transport);
+    socket->session->heard_ms = heard_ms;
+    if (socket->hung_up)
+        front_session_hang_up(socket->session);
     transport->open(socket);
 }
 
@@ -132,17 +138,16 @@ static void pass_input(struct front_socket *socket, struct bytes bytes)
 }
 
 /* Moves the connection, with what was read from it, to another I/O thread. False: it stays here. */
-static bool socket_move(struct front_socket *socket, struct bytes bytes)
+static bool socket_move(struct front_socket *socket, struct bytes bytes, uint64_t heard_ms)
 {
     struct io_thread *io = front_io_for(socket->io->front);
-    struct net_handoff handoff;
-    if (io == socket->io || !net_stream_export(&socket->stream, &handoff))
+    struct adoption adoption = {.waited = socket->waited, .heard_ms = heard_ms};
+    if (io == socket->io || !net_stream_export(&socket->stream, &adoption.handoff))
         return false;
+    adoption.host = host_hold(socket->host);
     struct buffer *mail = &socket->io->gather;
     buffer_clear(mail);
-    buffer_append(mail, bytes_of(&handoff, sizeof handoff));
-    struct host *host = host_hold(socket->host);
-    buffer_append(mail, bytes_of((const void *)&host, sizeof(struct host *)));
+    buffer_append(mail, bytes_of(&adoption, sizeof adoption));
     buffer_append(mail, bytes_of(socket->sniffed, socket->sniffed_size));
     buffer_append(mail, bytes);
     io_send_action(io, &(struct mail){.kind = ACTION_ADOPT, .about = socket->protocol},
@@ -160,7 +165,7 @@ static void log_refusal(struct front_socket *socket)
     limit_log_socket(socket, LIMIT_CONNECTIONS, line);
 }
 
-static void receive_first(struct front_socket *socket, struct bytes bytes)
+static void receive_first(struct front_socket *socket, struct bytes bytes, uint64_t heard_ms)
 {
     const struct front *front = socket->io->front;
     struct front_protocol *shared = front->config.shared_protocol;
@@ -186,9 +191,9 @@ static void receive_first(struct front_socket *socket, struct bytes bytes)
         return;
     }
     bool stays = spare || transport->local || socket->of_status;
-    if (!stays && socket->protocol != front->monitoring && socket_move(socket, bytes))
+    if (!stays && socket->protocol != front->monitoring && socket_move(socket, bytes, heard_ms))
         return;
-    open_transport(socket, transport);
+    open_transport(socket, transport, heard_ms);
     pass_input(socket, bytes_of(socket->sniffed, socket->sniffed_size));
     pass_input(socket, bytes);
 }
@@ -199,10 +204,13 @@ void front_socket_receive(struct front_socket *socket, struct bytes bytes)
 {
     io_count(socket->io, NULL, BYTES_RECEIVED, bytes.size);
     socket->silent_checks = 0;
-    if (socket->transport == NULL)
-        receive_first(socket, bytes);
-    else
-        pass_input(socket, bytes);
+    uint64_t heard_ms = pause_date_input(socket, bytes.size);
+    if (socket->transport == NULL) {
+        receive_first(socket, bytes, heard_ms);
+        return;
+    }
+    atomic_store_explicit(&socket->session->heard_ms, heard_ms, memory_order_relaxed);
+    pass_input(socket, bytes);
 }
 
 static uv_buf_t on_buffer(struct net_stream *stream)
@@ -253,6 +261,8 @@ static void on_lost(struct net_stream *stream, int error)
     const struct transport *transport = socket->transport;
     if (socket->close_due)
         return;
+    if (socket->session != NULL)
+        front_session_hang_up(socket->session);
     if (error == UV_EPROTO)
         log_tls_failure(socket, error);
     if (error != UV_EOF || transport == NULL || transport->half_closed == NULL ||
@@ -497,25 +507,27 @@ void front_socket_accept(const struct front_listener *listener, uv_stream_t *que
         front_socket_close(socket);
         return;
     }
+    pause_date_accepted(socket, listener);
     net_stream_tune(&socket->stream, KEEPALIVE_S);
     net_stream_limit_unsent(&socket->stream, KERNEL_UNSENT_MAX);
     if (!protocol->pooled || tls != NULL)
         front_socket_expire(socket, LIMIT_HANDSHAKE, SOCKET_HANDSHAKE_MS);
-    if (protocol->counts && tls == NULL && !socket_move(socket, BYTES_EMPTY)) {
-        open_transport(socket, &raw_transport);
+    uint64_t now_ms = pause_now_ms();
+    if (protocol->counts && tls == NULL && !socket_move(socket, BYTES_EMPTY, now_ms)) {
+        open_transport(socket, &raw_transport, now_ms);
         raw_transport.input(socket, BYTES_EMPTY);
     }
 }
 
-void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff, struct host *host,
+void front_socket_adopt(struct io_thread *io, const struct adoption *adoption,
                         struct front_protocol *protocol, struct bytes bytes)
 {
     struct front_socket *socket = socket_new(io, protocol);
     socket->accepted_for = protocol;
     protocol->connections++;
-    socket->host = host;
+    socket->host = adoption->host;
     io->handles++;
-    if (net_stream_adopt(&socket->stream, &io->net, handoff, &events) != 0) {
+    if (net_stream_adopt(&socket->stream, &io->net, &adoption->handoff, &events) != 0) {
         front_socket_close(socket);
         return;
     }
@@ -523,7 +535,8 @@ void front_socket_adopt(struct io_thread *io, const struct net_handoff *handoff,
     const struct transport *transport = recognize(protocol, bytes);
     ensure(transport != NULL); /* the accepting thread has recognized the same bytes */
     socket->of_operator = is_operator(transport, bytes);
-    open_transport(socket, transport);
+    pause_adopt(socket, adoption->waited);
+    open_transport(socket, transport, adoption->heard_ms);
     transport->input(socket, bytes); /* they were counted where they were read */
     if (!io->waiting && net_stream_read(&socket->stream, true) != 0)
         front_socket_close(socket);

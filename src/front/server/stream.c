@@ -82,6 +82,12 @@ void front_session_close(struct front_session *session)
     session_drop(session);
 }
 
+void front_session_hang_up(struct front_session *session)
+{
+    if (session->hung_up_ms == 0)
+        session->hung_up_ms = pause_now_ms();
+}
+
 void front_session_block(struct front_session *session, size_t size)
 {
     ensure(!session->write_blocked && size > 0);
@@ -153,6 +159,7 @@ struct stream *stream_new(struct front_session *session, const struct stream_ops
     stream->session = session;
     stream->ops = ops;
     stream->began_ns = uv_hrtime();
+    stream->arrived_ms = session->heard_ms;
     list_init(&stream->woken);
     list_init(&stream->half_sent);
     list_push(&session->streams, &stream->link);
@@ -319,6 +326,7 @@ void stream_fail(struct stream *stream, struct failure failure)
 {
     if (stream->finished)
         return;
+    stream->abandoned = true;
     stream_finish(stream, failure.code, bytes_text(failure.text));
     if (stream->known)
         stream_emit(stream, EVENT_CANCELLED, BYTES_EMPTY);
@@ -355,6 +363,7 @@ void stream_gone(struct stream *stream)
     host_subtract(stream->session->host, RESOURCE_CALLS, 1);
     if (!stream->finished)
         count_end(stream, GRPC_CANCELED);
+    atomic_store_explicit(&stream->abandoned, true, memory_order_relaxed);
     stream->gone = true;
     stream->finished = true;
     if (stream->known)

@@ -133,6 +133,8 @@ static void submit(struct call *call, const struct replica_change *change)
     char buffer[1024];
     struct text why = text_of(buffer, sizeof buffer);
     text_add(&why, "synod: ");
+    if (!call_require_timely(call))
+        return;
     if (!replica_change(call->front->replica, call_when_applied(call, on_changed), change, &why))
         call_fail_text(call, GRPC_INVALID_ARGUMENT, buffer);
 }

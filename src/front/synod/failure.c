@@ -29,8 +29,7 @@ static const struct failure refusals[] = {
     [REFUSAL_NOT_LAST] = {GRPC_ALREADY_EXISTS,
                           "synod: the stream's last ID is not the one that you required: nothing "
                           "was published; read the newer entries, then retry"},
-    [REFUSAL_LATE] = {GRPC_UNAVAILABLE, "synod: this member was paused or had fallen behind: "
-                                        "nothing was changed, retry"},
+    [REFUSAL_LATE] = {GRPC_UNAVAILABLE, GRPC_MEMBER_PAUSED},
     [REFUSAL_TOKEN_OLD] = {GRPC_ABORTED, "synod: the entry was already settled, or delivered to "
                                          "another consumer: nothing was changed"},
     [REFUSAL_STREAM_INVALID] =

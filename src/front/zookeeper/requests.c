@@ -17,6 +17,18 @@ static bool refuse_anonymous(const struct zk_packet *packet, struct bytes path)
     return taken;
 }
 
+/* ZooKeeper's clients give up on a server that is silent for two thirds of the session timeout. The
+ * protocol has no error that is safe to retry, so the connection is closed. The session survives,
+ * and no later write of the connection overtakes this one. */
+static bool close_if_late(const struct zk_packet *packet)
+{
+    struct zk_client *client = packet->client;
+    bool late = call_is_late(client->call, (uint64_t)client->znode.session.timeout_ms * 2 / 3);
+    if (late)
+        call_finish(client->call);
+    return late;
+}
+
 static bool ask(const struct zk_packet *packet, struct znode_request request)
 {
     if (packet->body.failed)
@@ -24,6 +36,8 @@ static bool ask(const struct zk_packet *packet, struct znode_request request)
     if (request.kind == ZNODE_REQUEST_WRITE && packet->client->znode.who == NULL &&
         machine_users(zk_machine(packet->client->front))->enabled)
         return refuse_anonymous(packet, request.count > 0 ? request.ops->path : BYTES_EMPTY);
+    if (request.kind == ZNODE_REQUEST_WRITE && close_if_late(packet))
+        return true;
     if (!zk_pace(packet, &request))
         return false;
     zk_ask(packet, &request);
@@ -288,7 +302,7 @@ bool zk_take(struct zk_packet *packet)
     case JUTE_WHO_AM_I:
         return zk_alone(packet->client) && zk_take_who_am_i(packet);
     case JUTE_RECONFIG:
-        return zk_alone(packet->client) && zk_take_reconfig(packet);
+        return zk_alone(packet->client) && (close_if_late(packet) || zk_take_reconfig(packet));
     case JUTE_SASL:
         return zk_alone(packet->client) && zk_take_sasl(packet);
     default:

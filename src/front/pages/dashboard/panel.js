@@ -53,7 +53,7 @@ const resultLine = () => make("p", {id: "result", role: "status"});
 // What to say about a failed change. Without an answer, it may have been applied.
 function failureText({message, status, code}) {
   const unknown = (!status || [2, 4, 14].includes(code) || status > 501) && !message.includes("nothing was changed");
-  return `${capitalized(message)}.${unknown ? " The change may have been applied: check before you retry." : ""}`;
+  return `${capitalized(message)}.${unknown ? " The change may have been applied, or may be applied later." : ""}`;
 }
 
 // A button that changes data. `work()` gives the text for its success, or nothing if the user has cancelled.
