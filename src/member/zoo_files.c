@@ -8,7 +8,9 @@
 
 #include "front/zookeeper/front.h"
 #include "member/offline/target.h"
+#include "monitor/monitor.h"
 #include "world/file_sync.h"
+#include "world/zookeeper_dir.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -170,6 +172,31 @@ static void take_over(struct local_member *m)
                     "space, and restart the member");
 }
 
+static bool has_tcp_listener(struct string_list urls)
+{
+    for (size_t i = 0; i < urls.count; i++) {
+        struct net_address address;
+        if (net_address_parse_as(urls.of[i], "http", &address) != nullptr || !address.local)
+            return true;
+    }
+    return false;
+}
+
+/* ZooKeeper cannot add to its files later, because this member has its peer port. */
+static void report_for_import(struct local_member *m)
+{
+    const struct member_config *c = &m->config;
+    bool serves_grpc = !c->status_only && has_tcp_listener(c->listen[LISTEN_CLIENT]);
+    bool serves_http = !c->no_gateway && has_tcp_listener(c->listen[LISTEN_CLIENT_HTTP]);
+    struct monitor_zookeeper report = {.etcd_port_closed = !serves_grpc && !serves_http};
+    if (c->zoo_directories[0] != nullptr && has_their_directory(c->zoo_directories[0])) {
+        struct zookeeper_dir dir = zookeeper_dir_read(c->zoo_directories[0], c->zoo_directories[1]);
+        report.has_files = dir.has_snapshot && !dir.unreadable;
+        report.zxid = dir.zxid;
+    }
+    monitor_set_zookeeper(m->monitor, &report);
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct local_member *m = timer->data;
@@ -177,12 +204,16 @@ static void on_tick(uv_timer_t *timer)
         return;
     uv_timer_stop(timer);
     take_over(m);
+    report_for_import(m);
 }
 
 void zoo_files_start(struct local_member *m)
 {
     const char *const *directories = m->config.zoo_directories;
-    if (!m->config.takes_zoo_port || m->stopping)
+    if (m->stopping)
+        return;
+    report_for_import(m);
+    if (!m->config.takes_zoo_port)
         return;
     if (has_their_directory(directories[0]) &&
         zookeeper_front_tree(m->zookeeper) == ZOOKEEPER_TREE_UNCERTAIN)

@@ -538,6 +538,14 @@ static void on_tick(uv_timer_t *timer)
     m->summary_hash = summary_hash(m);
 }
 
+void monitor_set_zookeeper(struct monitor *m, const struct monitor_zookeeper *zookeeper)
+{
+    m->own.zookeeper_files = zookeeper->has_files;
+    m->own.zookeeper_epoch = zookeeper->zxid >> 32;
+    m->own.zookeeper_counter = (uint32_t)zookeeper->zxid;
+    m->own.etcd_port = zookeeper->etcd_port_closed ? 1 : 2;
+}
+
 void monitor_set_limits(struct monitor *m, uint32_t count, uint32_t checksum)
 {
     m->own.limits = count;

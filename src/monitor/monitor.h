@@ -68,6 +68,15 @@ struct monitor_lines {
 };
 
 void monitor_set_lines(struct monitor *monitor, const struct monitor_lines *lines);
+
+/* What an import from ZooKeeper must know of every member. It goes into this member's reports. */
+struct monitor_zookeeper {
+    bool has_files;        /* it runs beside a ZooKeeper's files, which it has not replaced yet */
+    uint64_t zxid;         /* at which they end */
+    bool etcd_port_closed; /* without authentication, only its socket serves data by etcd's API */
+};
+
+void monitor_set_zookeeper(struct monitor *monitor, const struct monitor_zookeeper *zookeeper);
 /* Puts the checksum of the limits that `synod limit` has set into this member's reports. */
 void monitor_set_limits(struct monitor *monitor, uint32_t count, uint32_t checksum);
 void monitor_set_tls(struct monitor *monitor, enum port port, const struct report_tls *tls);

@@ -94,6 +94,10 @@ static const struct {
     {SHOWN(local_reads_percent)},
     {FIGURE(local_read_prefixes)},
     {FIGURE(rival)},
+    {SHOWN(zookeeper_files)},
+    {SHOWN(zookeeper_epoch)},
+    {SHOWN(zookeeper_counter)},
+    {SHOWN(etcd_port)},
 };
 
 static uint64_t figure_at(const struct report *report, size_t index)

@@ -135,6 +135,11 @@ struct report {
     uint64_t local_reads_percent; /* of those reads, the ones that a lease answered at once */
     uint64_t local_read_prefixes; /* their number. `read_mode` then applies to the other keys */
     uint64_t rival;               /* enum rival */
+    /* These four: see monitor_set_zookeeper. A whole zxid can exceed a figure's limit. */
+    uint64_t zookeeper_files;
+    uint64_t zookeeper_epoch;
+    uint64_t zookeeper_counter;
+    uint64_t etcd_port; /* 0: unknown, 1: closed, 2: open */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

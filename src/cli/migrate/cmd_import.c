@@ -14,6 +14,9 @@ static const struct option flags[] = {
      .help = "import despite this kind of risk, which the refusal names; repeatable"},
     {"once", OPTION_BOOL, .group = "From a running etcd, ZooKeeper or Consul",
      .help = "copy once, without following later changes"},
+    {"lock-timeout", OPTION_DURATION, .preset = "90s", .maximum = SECOND * 24 * 3600,
+     .help = "etcd and ZooKeeper: how long the last step waits for locks that are still held at "
+             "the source"},
     {"source-cacert", OPTION_STRING, .hint = "FILE", .help = "like --cacert, for the source"},
     {"source-cert", OPTION_STRING, .hint = "FILE", .help = "like --cert, for the source"},
     {"source-key", OPTION_STRING, .hint = "FILE", .help = "like --key, for the source"},
@@ -31,9 +34,7 @@ static const struct option flags[] = {
     {"replace", OPTION_BOOL, .group = "From ZooKeeper or Consul",
      .help = "delete this cluster's znodes at PATH first, or make its Consul keys under --prefix "
              "equal to the source's"},
-    {"overwrite", OPTION_BOOL,
-     .help = "like --replace, even if clients use newer data, or the source was restored or "
-             "replaced"},
+    {"overwrite", OPTION_BOOL, .help = "like --replace, even if clients use newer data"},
     {"prefix", OPTION_STRING, .group = "From Consul", .hint = "PREFIX",
      .help = "copy only the keys that begin with PREFIX"},
     {"datacenter", OPTION_STRING, .hint = "NAME",
@@ -48,6 +49,9 @@ static const struct option flags[] = {
              "permission"},
     {"log-dir", OPTION_STRING, .group = "From ZooKeeper's files", .hint = "DIR",
      .help = "ZooKeeper's dataLogDir, if it is set; \"none\" imports only a snapshot"},
+    {"compare-with", OPTION_LIST, .hint = "DIR",
+     .help = "a copy of another server's snapshots and logs, to verify that SOURCE lacks no write; "
+             "repeatable"},
     {"grace", OPTION_DURATION, .preset = "2m", .maximum = SECOND * 24 * 3600,
      .help = "how long imported sessions wait for their clients; 0 imports no sessions"},
     {.name = NULL},
@@ -91,6 +95,10 @@ static const struct options_spec spec = {
         "CONSUL_HTTP_TOKEN, CONSUL_HTTP_SSL, CONSUL_HTTP_SSL_VERIFY, CONSUL_CACERT, "
         "CONSUL_CLIENT_CERT,\n"
         "CONSUL_CLIENT_KEY and CONSUL_TLS_SERVER_NAME.\n"
+        "\n"
+        "No import finishes while a client holds a lock at the source that could get a second "
+        "holder\n"
+        "in this cluster. Whatever --check calls a problem also stops the import.\n"
         "\n"
         "Every import stops if its source is this cluster, or was restored or replaced. To resume "
         "an\n"

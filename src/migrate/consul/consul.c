@@ -6,6 +6,7 @@
  * A write whose outcome is unknown ends the import. */
 #include "migrate/consul/source.h"
 #include "migrate/copy/guard.h"
+#include "migrate/copy/locks.h"
 #include "migrate/copy/record.h"
 #include "session/copying.h"
 
@@ -46,9 +47,11 @@ struct copy {
     struct keyspace *stored; /* the cluster's keys, each with a struct stored */
     struct keyspace *seen;   /* the highest index that each of the source's keys has had */
     struct evidence evidence;
-    struct arena entries;  /* of the current read */
-    uint64_t source_index; /* X-Consul-Index of `names` */
-    uint64_t locked;       /* of the keys that were read */
+    struct arena entries;         /* of the current read */
+    uint64_t source_index;        /* X-Consul-Index of `names` */
+    uint64_t locked;              /* of the keys that were read */
+    struct check_name locked_key; /* the first of them, */
+    char locking_session[40];     /* and its holder */
     uint64_t earlier_mark; /* keys with a higher index were written after the last run had ended */
     uint64_t mark;         /* this run's */
     struct bytes missed;   /* a listed key that this round could not read; in `names` */
@@ -321,6 +324,14 @@ static void delete_unlisted(struct copy *c)
     flush(c);
 }
 
+static void note_lock(struct copy *c, const struct consul_entry *entry)
+{
+    if (entry->session.size == 0 || c->locked++ > 0)
+        return;
+    c->locked_key = check_name(entry->key);
+    snprintf(c->locking_session, sizeof c->locking_session, "%.*s", QUOTED(entry->session));
+}
+
 static void copy_entry(struct copy *c, const struct consul_entry *entry)
 {
     recognize(c, entry);
@@ -332,7 +343,7 @@ static void copy_entry(struct copy *c, const struct consul_entry *entry)
     uint64_t index = 0;
     bool same = holds(c, entry->key, &wanted, &index);
     c->import->read++;
-    c->locked += entry->session.size > 0;
+    note_lock(c, entry);
     if (same && index >= entry->modify_index)
         return;
     reserve(c, 2, 2 * entry->key.size + entry->value.size);
@@ -440,7 +451,7 @@ static void check_entry(struct copy *c, const struct consul_entry *entry)
         return;
     }
     import->read++;
-    c->locked += entry->session.size > 0;
+    note_lock(c, entry);
     c->bytes += entry->key.size + entry->value.size;
     if (entry->key.size + entry->value.size > c->largest_bytes) {
         c->largest_bytes = entry->key.size + entry->value.size;
@@ -545,16 +556,12 @@ static void check_access(struct copy *c)
 {
     struct import *import = c->import;
     struct source *source = &c->source;
-    /* Consul does not tell a client without a token that it has hidden keys. */
-    bool likely = source->filtered || strstr(source->fields, "X-Consul-Token") == NULL;
-    const char *remedy = "set CONSUL_HTTP_TOKEN to a token that can read all keys, such as a "
-                         "management token";
-    if (!c->complete && likely)
-        check_risk(import, RISK_HIDDEN_KEYS, "the source's ACLs %s keys, which are not copied: %s",
-                   source->filtered ? "have hidden some" : "may hide some", remedy);
-    else if (!c->complete)
-        check_finding(import, FINDING_WARNING, "hidden_keys",
-                      "the source's ACLs may hide some keys, which are not copied: %s", remedy);
+    /* An old Consul does not say that it has hidden keys, nor a new one without a token. */
+    if (!c->complete)
+        check_risk(import, RISK_HIDDEN_KEYS,
+                   "the source's ACLs %s keys, which are not copied: set CONSUL_HTTP_TOKEN to a "
+                   "management token",
+                   source->filtered ? "have hidden some" : "may hide some");
     if (check_target_authenticates(import))
         check_finding(import, FINDING_WARNING, "authentication", "%s",
                       source->acls
@@ -569,13 +576,22 @@ static void check_access(struct copy *c)
                    "cluster: add users with `synod user token add`, and run `synod auth enable`");
 }
 
+/* Sessions are not copied, so a locked key would be free in this cluster. A semaphore counts too,
+ * because each of its holders has locked a key of its own. */
 static void check_locks(const struct copy *c)
 {
-    if (c->locked > 0)
-        check_finding(c->import, FINDING_WARNING, "locks",
-                      "%" PRIu64 " key%s locked at the source. Sessions and locks are not copied: "
-                      "stop the holders before clients use this cluster",
-                      c->locked, c->locked == 1 ? " is" : "s are");
+    char held[768];
+    if (c->locked == 0)
+        return;
+    snprintf(held, sizeof held,
+             "%" PRIu64 " key%s locked at the source, such as %s, and locks cannot be copied: stop "
+             "the holder. If it has stopped, wait for its session to expire, or end that at the "
+             "source with PUT /v1/session/destroy/%s",
+             c->locked, c->locked == 1 ? " is" : "s are", c->locked_key.text, c->locking_session);
+    if (c->import->recorded)
+        locks_refuse(c->import, held);
+    else
+        check_risk(c->import, RISK_HELD_LOCKS, "%s", held);
 }
 
 /* Reads every key once, and writes nothing. Returns whether the copy may begin. */
@@ -610,7 +626,8 @@ static bool check_all(struct copy *c)
                       c->largest_value, c->value_bytes_max);
     check_access(c);
     source_check_leftovers(source);
-    if (import->check.only) /* an import reports the locks of its last round */
+    /* A run that accepts them reports the locks of its last round. */
+    if (import->check.only || !risk_accepted(import, RISK_HELD_LOCKS))
         check_locks(c);
     check_source(c);
     return check_conclude(import);
@@ -629,13 +646,13 @@ static void copy_all(struct copy *c)
                         ROUNDS_MAX);
         import_report(import, "copying", "The source has changed. Reading it again.\n");
     }
+    check_locks(c);
     if (!going(c))
         mark_after_failure(c);
     verify(c);
     set_mark(c, c->source_index);
     if (!going(c) && !import->superseded && !import->refused)
         fputs("The import is incomplete. To finish it, run it again.\n", stderr);
-    check_locks(c);
     record_success(import, c->mark);
 }
 

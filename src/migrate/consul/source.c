@@ -370,8 +370,8 @@ bool source_shows_all(struct source *source)
 
 /* --- What stays behind ------------------------------------------------------------------------ */
 
-/* NULL if the source lacks this API, or after a warning. */
-static json_t *get_list(struct source *source, const char *path)
+/* NULL if the source lacks this API, or after a finding. */
+static json_t *get_list(struct source *source, const char *path, enum risk risk)
 {
     bool filtered = source->filtered; /* it is about keys */
     if (!going(source))
@@ -382,18 +382,19 @@ static json_t *get_list(struct source *source, const char *path)
     json_t *list = status == 200 ? parse(reply) : NULL;
     source->filtered = filtered;
     if (list == NULL && status != 404 && status != 501)
-        check_finding(source->import, FINDING_WARNING, "not_checked",
-                      "%s could not be read, so external services or prepared queries may stay "
-                      "behind unnoticed: check the source's health, and use a management token",
-                      path);
+        check_risk(source->import, risk,
+                   "%s could not be read, so external services or prepared queries may stay "
+                   "behind unnoticed: check the source's health, and use a management token",
+                   path);
     return list;
 }
 
 /* A node is external if it has no agent, which would report a serfHealth. */
 static void check_external_nodes(struct source *source)
 {
-    json_t *checks = get_list(source, "/v1/health/state/any");
-    json_t *nodes = checks != NULL ? get_list(source, "/v1/catalog/nodes") : NULL;
+    json_t *checks = get_list(source, "/v1/health/state/any", RISK_EXTERNAL_SERVICES);
+    json_t *nodes =
+        checks != NULL ? get_list(source, "/v1/catalog/nodes", RISK_EXTERNAL_SERVICES) : NULL;
     struct keyspace *agents = keyspace_new(session_mem());
     struct bytes example = BYTES_EMPTY;
     uint64_t count = 0;
@@ -408,11 +409,12 @@ static void check_external_nodes(struct source *source)
             example = name;
     }
     if (count > 0)
-        check_finding(source->import, FINDING_WARNING, "external_services",
-                      "external services are not copied, and no agent registers them again "
-                      "(%" PRIu64 " node%s, such as %s): register them in this cluster with PUT "
-                      "/v1/catalog/register",
-                      count, count == 1 ? "" : "s", check_name(example).text);
+        check_risk(source->import, RISK_EXTERNAL_SERVICES,
+                   "external services are not copied, and no agent registers them again "
+                   "(%" PRIu64
+                   " node%s, such as %s): register them in this cluster after the import, with PUT "
+                   "/v1/catalog/register",
+                   count, count == 1 ? "" : "s", check_name(example).text);
     keyspace_free(agents);
     json_decref(nodes);
     json_decref(checks);
@@ -420,12 +422,14 @@ static void check_external_nodes(struct source *source)
 
 void source_check_leftovers(struct source *source)
 {
+    if (source->prefix.size > 0)
+        return;
     check_external_nodes(source);
-    json_t *queries = get_list(source, "/v1/query");
+    json_t *queries = get_list(source, "/v1/query", RISK_PREPARED_QUERIES);
     if (json_array_size(queries) > 0)
-        check_finding(source->import, FINDING_WARNING, "prepared_queries",
-                      "Synod has no prepared queries, and the source has %zu: change their clients "
-                      "to look up the service itself",
-                      json_array_size(queries));
+        check_risk(source->import, RISK_PREPARED_QUERIES,
+                   "Synod has no prepared queries, and the source has %zu: change their clients "
+                   "to look up the service itself",
+                   json_array_size(queries));
     json_decref(queries);
 }

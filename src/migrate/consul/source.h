@@ -48,7 +48,8 @@ size_t source_read(struct source *source, const struct bytes *keys, size_t count
                    struct arena *arena, struct consul_entry *ret_entries);
 /* False unless ACLs are known to hide nothing. */
 bool source_shows_all(struct source *source);
-/* Warns of external services and prepared queries, which no agent registers again. */
+/* Reports external services and prepared queries, which no agent registers again. An import of one
+ * prefix leaves everything else behind on purpose, so it skips this. */
 void source_check_leftovers(struct source *source);
 
 #endif

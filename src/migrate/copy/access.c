@@ -187,9 +187,26 @@ static void compare_user(struct copier *c, char *name)
     arena_release(&arena);
 }
 
+/* A user that only the target has. Without a permission for any key, it exposes nothing. */
+static void check_new_user(struct copier *c, char *name)
+{
+    struct arena arena;
+    char what[600];
+    struct text text = text_of(what, sizeof what);
+    arena_init(&arena, session_mem());
+    struct grants grants = read_grants(c, c->import->session, name, &arena);
+    if (find_excess(&grants, &(struct grants){}, &text))
+        check_risk(c->import, RISK_ACCESS_GAINED,
+                   "the user %s exists only at the target, and would gain %s: remove it with "
+                   "`synod user delete`, or from cluster.yaml with `synod apply DIR --prune`",
+                   check_name(bytes_text(name)).text, what);
+    buffer_release(&grants.list);
+    arena_release(&arena);
+}
+
 /* --- All users -------------------------------------------------------------------------------- */
 
-/* Owned. NULL after a failure or a warning: the plain import needs no root role at the source. */
+/* Owned. NULL after a failure or a finding: the plain import needs no root role at the source. */
 static Etcdserverpb__AuthUserListResponse *list_users(struct copier *c, struct session *side,
                                                       enum copy_kind kind)
 {
@@ -197,9 +214,9 @@ static Etcdserverpb__AuthUserListResponse *list_users(struct copier *c, struct s
         return NULL;
     enum exit_code code = session_try(side, &rpc_users, &empty.base);
     if (kind == COPY_PLAIN && side == c->source && side->rpc.status.error == ERROR_DENIED)
-        check_finding(c->import, FINDING_WARNING, "access_unknown",
-                      "users and permissions were not compared, because the source lists them "
-                      "only for the root role: give such a user as --source-user");
+        check_risk(c->import, RISK_ACCESS_UNKNOWN,
+                   "users and permissions were not compared, because the source lists them "
+                   "only for the root role: give such a user as --source-user");
     else
         copier_note(c, side, &rpc_users, code);
     return session_take_response(side);
@@ -230,10 +247,7 @@ static void compare_users(struct copier *c, enum copy_kind kind,
     }
     for (size_t i = 0; kind != COPY_SPLIT && i < after->n_users; i++) {
         if (!has_user(before, after->users[i]))
-            check_finding(c->import, FINDING_WARNING, "access_gained",
-                          "the user %s exists only at the target: unless that is intended, remove "
-                          "it with `synod user delete`",
-                          check_name(bytes_text(after->users[i])).text);
+            check_new_user(c, after->users[i]);
     }
     if (c->import->check.only || kind == COPY_SPLIT)
         check_finding(c->import, FINDING_WARNING, "access_unknown",

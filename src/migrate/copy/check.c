@@ -143,7 +143,9 @@ void check_report(struct import *import)
         print_failure(import);
     if (import->code != EXIT_CODE_OK)
         return;
-    bool good = check->problems == 0 && check->differences == 0;
+    /* That is no problem for a run, which resumes it. But the copy is not ready for clients. */
+    bool unfinished = check->compares && import->earlier.resumes;
+    bool good = check->problems == 0 && check->differences == 0 && !unfinished;
     print_counts(import, good ? "passed" : "failed");
     if (good && !import->session->json && !check->split)
         puts(check->compares

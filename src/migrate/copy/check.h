@@ -53,5 +53,7 @@ bool check_needs_root(const struct grpc_status *status);
 /* Fails the import, with advice, unless the user has the root role at the target. */
 void check_target_login(struct import *import);
 bool check_target_authenticates(struct import *import);
+/* The target's status document, which the caller owns; or NULL. */
+json_t *check_target_status(struct import *import);
 
 #endif

@@ -40,6 +40,11 @@ static const void *ask(struct import *import, const struct rpc_method *method)
     return session_response(import->session);
 }
 
+json_t *check_target_status(struct import *import)
+{
+    return status_parse(ask(import, &rpc_health));
+}
+
 /* An empty request lists the alarms. */
 static bool has_space_alarm(struct import *import)
 {
@@ -67,7 +72,7 @@ static struct space target_space(struct import *import)
     struct space space = {.quota = (uint64_t)status->dbsizequota, .used = (uint64_t)status->dbsize};
     space.own_quota = space.quota;
     space.alarm = status->n_errors > 0 && has_space_alarm(import);
-    json_t *document = status_parse(ask(import, &rpc_health));
+    json_t *document = check_target_status(import);
     const json_t *member;
     for (size_t i = 0; (member = status_member_at(document, i)) != NULL; i++) {
         json_int_t quota = field_number(json_object_get(member, "report"), "quota_bytes");

@@ -10,7 +10,6 @@ const struct rpc_method rpc_import_clients = {
 #define OWN_SOURCE(sign)                                                                           \
     "the source is a member of this cluster" sign ": give the address of the old servers, and "    \
     "the new cluster's in --endpoints. If clients have already switched, do not import again"
-#define OVERWRITE "To delete or overwrite it anyway, add --overwrite"
 
 void evidence_contradict(struct evidence *evidence, const char *format, ...)
 {
@@ -100,8 +99,7 @@ static bool is_in_use(struct import *import, struct text *text)
 void guard_unfinished(struct import *import, const char *more)
 {
     if (import->check.only && import->earlier.unfinished)
-        check_finding(import, import->earlier.resumes ? FINDING_PROBLEM : FINDING_WARNING,
-                      "unfinished",
+        check_finding(import, FINDING_WARNING, "unfinished",
                       "an import into this cluster is running, or was interrupted: let it finish, "
                       "or run it again%s",
                       more);
@@ -124,45 +122,39 @@ static struct changes changes_of_clients(const struct import *import,
     return changes;
 }
 
-/* A rehearsal, or --overwrite. */
-static void announce_loss(struct import *import, const struct evidence *evidence, const char *why)
+/* For a run that undoes what clients have written. */
+static void check_newer_data(struct import *import, const struct evidence *evidence)
 {
-    if (why != NULL)
-        check_finding(import, FINDING_WARNING, "source_replaced",
-                      "the source %s. The earlier copy of %" PRIu64 " %s%s will be replaced", why,
-                      evidence->held, import->source->entry_name, evidence->held == 1 ? "" : "s");
-    if (evidence->changed)
+    char reason[512];
+    struct text use = text_of(reason, sizeof reason);
+    struct changes changes = changes_of_clients(import, evidence);
+    bool guarded = !options_bool(import->options, "overwrite");
+    if (guarded && is_in_use(import, &use))
+        check_finding(import, FINDING_PROBLEM, "in_use",
+                      "%s, and %s. If clients have switched over, do not import again. To delete "
+                      "or overwrite it anyway, add --overwrite",
+                      changes.text, reason);
+    else if (guarded && evidence->filled && !evidence->unsure &&
+             !options_bool(import->options, "replace"))
+        check_finding(import, FINDING_PROBLEM, "newer_data", "%s. To undo that, add --replace",
+                      changes.text);
+    else
         check_finding(import, FINDING_WARNING, "newer_data",
-                      "%s. This run deletes or overwrites what is newer",
-                      changes_of_clients(import, evidence).text);
-    if (import->check.problems == 0 && isatty(STDIN_FILENO) == 1 &&
-        !options_bool(import->options, "overwrite"))
+                      "%s. This run deletes or overwrites what is newer", changes.text);
+    if (guarded && import->check.problems == 0 && isatty(STDIN_FILENO) == 1)
         import_confirm(import, "nothing was written");
 }
 
 static void check_loss(struct import *import, const struct evidence *evidence)
 {
-    char reason[512];
-    struct text use = text_of(reason, sizeof reason);
     const char *why = why_replaced(evidence);
-    bool guarded = !options_bool(import->options, "overwrite");
-    if (why == NULL && !evidence->changed)
-        return;
-    if (guarded && why != NULL)
-        check_finding(import, FINDING_PROBLEM, "source_replaced",
-                      "the source %s, so it was restored or replaced. This cluster may have the "
-                      "only copy of that data: check where the source's address leads. " OVERWRITE,
-                      why);
-    else if (guarded && is_in_use(import, &use))
-        check_finding(import, FINDING_PROBLEM, "in_use",
-                      "%s, and %s. If clients have switched over, do not import again. " OVERWRITE,
-                      changes_of_clients(import, evidence).text, reason);
-    else if (guarded && evidence->filled && !evidence->unsure &&
-             !options_bool(import->options, "replace"))
-        check_finding(import, FINDING_PROBLEM, "newer_data", "%s. To undo that, add --replace",
-                      changes_of_clients(import, evidence).text);
-    else
-        announce_loss(import, evidence, why);
+    if (why != NULL)
+        check_risk(import, RISK_SOURCE_REPLACED,
+                   "the source %s, so it was restored or replaced. This cluster may have the only "
+                   "copy of that data: check where the source's address leads",
+                   why);
+    if (evidence->changed && !import->check.only)
+        check_newer_data(import, evidence);
 }
 
 void guard_start(struct import *import, const struct evidence *evidence)
@@ -174,13 +166,8 @@ void guard_start(struct import *import, const struct evidence *evidence)
     guard_unfinished(import, "");
     if (evidence->is_target)
         check_finding(import, FINDING_PROBLEM, "same_cluster", "%s", own_source(import, evidence));
-    else if (import->check.only && repeats && why_replaced(evidence) != NULL)
-        check_finding(
-            import, FINDING_PROBLEM, "source_replaced",
-            "the source %s, so it was restored or replaced: check where its address leads",
-            why_replaced(evidence));
     else if (!import->check.only && evidence->filled && !import->replaces)
         import->source->refuse_filled(import);
-    else if (!import->check.only && repeats)
+    else if (repeats)
         check_loss(import, evidence);
 }

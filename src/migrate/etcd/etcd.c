@@ -106,6 +106,15 @@ static void grant_leases(struct copier *c, struct session *side, bool held)
 
 /* The source may still delete keys as its stopped clients' leases expire. A put means that a client
  * is still running. */
+static void catch_up_without_puts(struct copier *c, uint64_t written)
+{
+    catch_up(c);
+    if (c->import->written != written)
+        import_fail(c->import, EXIT_CODE_FAILED,
+                    "the source is still receiving writes: stop its clients, and run the import "
+                    "again to resume");
+}
+
 static void switch_over(struct copier *c)
 {
     struct import *import = c->import;
@@ -118,11 +127,9 @@ static void switch_over(struct copier *c)
     uint64_t passed_ms = (uv_hrtime() - began) / MILLISECOND;
     if (copier_good(c) && passed_ms < QUIET_MS)
         uv_sleep((unsigned)(QUIET_MS - passed_ms));
-    catch_up(c);
-    if (import->written != written)
-        import_fail(import, EXIT_CODE_FAILED,
-                    "the source is still receiving writes: stop its clients, and run the import "
-                    "again to resume");
+    catch_up_without_puts(c, written);
+    etcd_await_holders(c);
+    catch_up_without_puts(c, written);
     grant_leases(c, import->session, false);
     record_before_write(import); /* the cluster may have been emptied while this run waited */
 }
@@ -145,10 +152,10 @@ static bool check_v2_at(struct copier *c, const struct grpc_endpoint *endpoint)
     bool found = answered && reply->status == 200 && reply->body.size > 0 &&
                  memmem(reply->body.data, reply->body.size, children, strlen(children)) != NULL;
     if (found || (answered && reply->status == 401))
-        check_finding(c->import, FINDING_WARNING, "stays_behind",
-                      "the source %s keys of etcd's v2 API, which are not copied and which Synod "
-                      "does not serve: move their clients to the v3 API, or keep etcd for them",
-                      found ? "has" : "may have");
+        check_risk(c->import, RISK_STAYS_BEHIND,
+                   "the source %s keys of etcd's v2 API, which are not copied and which Synod "
+                   "does not serve: move their clients to the v3 API, or keep etcd for them",
+                   found ? "has" : "may have");
     http_client_release(&client);
     return answered;
 }
@@ -240,8 +247,8 @@ static enum exit_code run(struct import *import)
 static enum exit_code check_usage(const struct options *options)
 {
     static const char *const flags[] = {
-        "once",   "source-cacert", "source-cert", "source-key", "source-user", "source-password",
-        "resume", "live",          "abort",       NULL};
+        "once",   "source-cacert", "source-cert", "source-key",   "source-user", "source-password",
+        "resume", "live",          "abort",       "lock-timeout", NULL};
     if (options_given(options, "replace"))
         return usage_error(options,
                            "--replace applies only to ZooKeeper and Consul: revisions cannot "

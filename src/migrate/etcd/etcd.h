@@ -8,5 +8,8 @@
 void etcd_check_data(struct copier *c, int64_t revision);
 /* shard/takeover.c: synod import ENDPOINTS --live [--abort] */
 enum exit_code shard_import_live(struct session *target, const struct options *options);
+/* holders.c: at the switch, returns once no client renews a lease with keys at the source, or fails
+ * the import. */
+void etcd_await_holders(struct copier *c);
 
 #endif

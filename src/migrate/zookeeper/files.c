@@ -1,7 +1,7 @@
 /* Imports from the directories of a stopped ZooKeeper: the newest intact snapshot, and the logs
  * after it. Everything is read and checked before anything is written. */
 #include "migrate/zookeeper/decompress.h"
-#include "migrate/zookeeper/image.h"
+#include "migrate/zookeeper/ensemble.h"
 #include "migrate/zookeeper/survey.h"
 #include "migrate/zookeeper/writer.h"
 #include "world/file_map.h"
@@ -15,6 +15,7 @@
 
 struct files {
     struct graft *graft;
+    const char *directory;
     struct keyspace *snapshots; /* from the zxid in a file's name, and its suffix, to its path */
     struct keyspace *logs;
     struct image image;
@@ -225,6 +226,23 @@ static void find_nodes(void *owner, const struct bytes *paths, size_t count,
     }
 }
 
+/* With --log-dir none, the operator has asked for an older state. */
+static void check_complete(void *owner)
+{
+    const struct files *f = owner;
+    struct import *import = f->graft->import;
+    const char *log_dir = options_string(import->options, "log-dir");
+    uint64_t zxid = f->image.zxid;
+    if (strcmp(log_dir, "none") == 0)
+        check_finding(import, FINDING_WARNING, "stays_behind",
+                      "with --log-dir none, all writes after the snapshot at zxid 0x%" PRIx64
+                      " stay behind%s. To keep them, set --log-dir to ZooKeeper's dataLogDir",
+                      zxid, zxid == 0 ? ", and that snapshot is of an empty tree" : "");
+    else
+        ensemble_check(import, &f->image, f->directory,
+                       options_given(import->options, "log-dir") ? log_dir : nullptr);
+}
+
 void graft_from_files(struct graft *g, const char *directory)
 {
     struct import *import = g->import;
@@ -232,6 +250,7 @@ void graft_from_files(struct graft *g, const char *directory)
     bool apart = options_given(options, "log-dir");
     struct files f = {
         .graft = g,
+        .directory = directory,
         .snapshots = find(directory, "snapshot."),
         .logs = find(apart ? options_string(options, "log-dir") : directory, "log."),
         .grace_ms = (uint32_t)((uint64_t)options_duration_ns(options, "grace") / MILLISECOND)};
@@ -247,13 +266,8 @@ void graft_from_files(struct graft *g, const char *directory)
         import_fail(import, EXIT_CODE_NOTHING, "%s has no node %s", directory,
                     (const char *)g->path.data);
     g->zxid = f.image.zxid;
-    if (strcmp(options_string(options, "log-dir"), "none") == 0)
-        check_finding(import, FINDING_WARNING, "stays_behind",
-                      "with --log-dir none, all writes after the snapshot at zxid 0x%" PRIx64
-                      " stay behind%s. To keep them, set --log-dir to ZooKeeper's dataLogDir",
-                      g->zxid, g->zxid == 0 ? ", and that snapshot is of an empty tree" : "");
-    const struct survey_source source = {&f, walk, find_nodes, .files = true,
-                                         .sessions = f.grace_ms > 0};
+    const struct survey_source source = {
+        &f, walk, find_nodes, .check = check_complete, .files = true, .sessions = f.grace_ms > 0};
     if (survey_tree(g, &source))
         image_visit(&f.image, &f, on_node, on_session);
     graft_flush(g);

@@ -459,6 +459,12 @@ bool image_stat(const struct image *image, struct bytes path, struct znode_stat 
     return true;
 }
 
+struct bytes image_data(const struct image *image, struct bytes path)
+{
+    struct node node;
+    return get_node(image, path, &node) ? node.data : BYTES_EMPTY;
+}
+
 void image_visit(struct image *image, void *owner,
                  void (*on_node)(void *owner, const struct znode_op *op),
                  void (*on_session)(void *owner, const struct znode_session *session))

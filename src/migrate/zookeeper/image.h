@@ -34,6 +34,8 @@ uint64_t image_checksum(struct bytes bytes);
 
 /* False: there is no such node. */
 bool image_stat(const struct image *image, struct bytes path, struct znode_stat *ret_stat);
+/* Empty if there is no such node. */
+struct bytes image_data(const struct image *image, struct bytes path);
 /* After the last log: visits the tree in the order that an import request needs. Parents come
  * before their children, and ephemeral nodes last, after the sessions. */
 void image_visit(struct image *image, void *owner,

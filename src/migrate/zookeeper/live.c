@@ -5,9 +5,10 @@
  * after a lost connection, everything is read again, and written if it differs.
  *
  * The protocol does not show which nodes are containers or have a TTL, nor the timeouts of
- * sessions. So ephemeral nodes are skipped, as if their sessions had ended, and all others become
- * persistent.
+ * sessions. So all nodes become persistent, except the ephemeral ones. Those are skipped, and the
+ * switch waits until they are gone, because any of them may be a lock.
  */
+#include "migrate/copy/locks.h"
 #include "migrate/zookeeper/survey.h"
 #include "session/dial.h"
 #include "session/signals.h"
@@ -42,7 +43,8 @@ struct live {
     uint64_t zxid;        /* the highest seen */
     uint64_t answer_zxid; /* of the last answer */
     uint64_t reconnects;
-    struct keyspace *copied; /* maps a path to a hash of what was written */
+    struct keyspace *copied;    /* maps a path to a hash of what was written */
+    struct keyspace *ephemeral; /* the nodes that were skipped */
     struct keyspace *round;
     struct keyspace *changed; /* for the next round */
 };
@@ -75,12 +77,18 @@ static uint64_t copied(const struct live *l, struct bytes path)
     return keyspace_get(l->copied, znode_key_node(&key, path), &hash) ? load_u64(hash.data) : 0;
 }
 
-static void doubt_all(struct live *l)
+static void doubt(struct live *l, struct keyspace *set)
 {
     struct row row;
-    add(l->changed, l->graft->top);
-    for (bool more = keyspace_seek(l->copied, BYTES_EMPTY, &row); more; more = keyspace_next(&row))
+    for (bool more = keyspace_seek(set, BYTES_EMPTY, &row); more; more = keyspace_next(&row))
         add(l->changed, znode_key_path(row.key));
+}
+
+static void doubt_all(struct live *l)
+{
+    add(l->changed, l->graft->top);
+    doubt(l, l->copied);
+    doubt(l, l->ephemeral);
 }
 
 /* --- The source: requests are pipelined, and their answers read in order --------------------- */
@@ -364,7 +372,13 @@ static void take_answers(struct live *l, struct bytes path)
     struct znode_key key;
     read_answers(l, path, &node);
     bool top = bytes_equal(path, l->graft->top);
-    if (!going(l) || (!top && copied(l, znode_parent(path)) == 0))
+    if (!going(l))
+        return;
+    if (node.stat.owner != 0)
+        add(l->ephemeral, path);
+    else
+        (void)keyspace_delete(l->ephemeral, znode_key_node(&key, path));
+    if (!top && copied(l, znode_parent(path)) == 0)
         return;
     l->graft->zxid = l->zxid;
     if (!top && (node.error == ZNODE_NO_NODE || node.stat.owner != 0)) {
@@ -533,6 +547,7 @@ static void follow(struct live *l)
     }
     import_report(l->import, "comparing", "");
     doubt_all(l);
+    (void)round_is_still(l);
 }
 
 /* A round can fit between two writes of a client that is still running. */
@@ -542,6 +557,41 @@ static bool stays_still(struct live *l)
         return false;
     uv_sleep(QUIET_MS);
     return round_is_still(l);
+}
+
+/* False if there is no ephemeral node. */
+static bool describe_ephemeral(const struct live *l, struct text *text)
+{
+    struct row first;
+    uint64_t count = keyspace_rows(l->ephemeral);
+    if (!keyspace_seek(l->ephemeral, BYTES_EMPTY, &first))
+        return false;
+    text_cut(text, 0);
+    text_print(text,
+               "the source has %" PRIu64 " ephemeral node%s, such as %s, and locks cannot be "
+               "copied: stop the source's clients, and let their sessions expire",
+               count, count == 1 ? "" : "s", check_name(znode_key_path(first.key)).text);
+    return true;
+}
+
+/* The sessions of clients that were killed expire first, because that changes the tree. */
+static void switch_over(struct live *l)
+{
+    struct import *import = l->import;
+    struct lock_wait wait = {};
+    char held[512];
+    struct text text = text_of(held, sizeof held);
+    bool waits = !risk_accepted(import, RISK_HELD_LOCKS);
+    while (waits && describe_ephemeral(l, &text) && locks_wait(import, &wait, held))
+        (void)round_is_still(l);
+    for (uint32_t i = 0; going(l) && !stays_still(l); i++) {
+        if (i == LAST_ROUNDS)
+            import_fail(import, EXIT_CODE_FAILED,
+                        "the source is still receiving writes, so the copy is inconsistent: stop "
+                        "its clients, and import again");
+    }
+    if (describe_ephemeral(l, &text))
+        locks_refuse(import, held);
 }
 
 static void copy(struct live *l)
@@ -564,12 +614,7 @@ static void copy(struct live *l)
     (void)round_is_still(l);
     if (!options_bool(import->options, "once"))
         follow(l);
-    for (uint32_t i = 0; going(l) && !stays_still(l); i++) {
-        if (i == LAST_ROUNDS)
-            import_fail(import, EXIT_CODE_FAILED,
-                        "the source is still receiving writes, so the copy is inconsistent: stop "
-                        "its clients, and import again");
-    }
+    switch_over(l);
 }
 
 /* A server without a port has ZooKeeper's default one. */
@@ -602,7 +647,7 @@ void graft_from_servers(struct graft *g, struct bytes servers)
                                        .certificate = options_file(options, "source-cert"),
                                        .key = options_file(options, "source-key")};
     struct live l = {.import = import, .graft = g, .server = l.servers};
-    struct keyspace **sets[] = {&l.copied, &l.round, &l.changed};
+    struct keyspace **sets[] = {&l.copied, &l.ephemeral, &l.round, &l.changed};
     char problem[512];
     struct text error = text_of(problem, sizeof problem);
     bool valid = parse_servers(&l, servers, tls.trusted != NULL || tls.key != NULL, &error);

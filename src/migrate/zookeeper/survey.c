@@ -1,6 +1,7 @@
 /* The checks and the comparison of a ZooKeeper import (survey.h). */
 #include "migrate/zookeeper/survey.h"
 #include "migrate/copy/record.h"
+#include "migrate/zookeeper/ensemble.h"
 
 #define NODE_BYTES_MIN 10u /* that the cluster stores for a node besides its data */
 
@@ -210,11 +211,32 @@ static void report_risk(const struct survey *s, const struct tally *tally, enum 
                    tally->count == 1 ? "" : "s", tally->first.text, remedy);
 }
 
+struct members {
+    bool in_place;       /* they were started on the source's hosts, with its zoo.cfg */
+    bool etcd_port_open; /* at any of them, also if this import uses a socket */
+};
+
+static struct members survey_members(struct import *import)
+{
+    struct members members = {.etcd_port_open = !import->session->endpoints[0].url.local};
+    json_t *document = ensemble_status(import);
+    const json_t *member;
+    for (size_t i = 0; (member = status_member_at(document, i)) != nullptr; i++) {
+        members.in_place |= ensemble_is_in_place(member);
+        members.etcd_port_open |= ensemble_may_serve_etcd(member);
+    }
+    json_decref(document);
+    return members;
+}
+
 /* Whether the members offer SASL or TLS is not asked: an import from files often runs before their
  * ZooKeeper ports have the final settings. */
 static void report_access(const struct survey *s)
 {
     struct import *import = s->import;
+    struct members members = {};
+    if (s->restricted.count > 0)
+        members = survey_members(import);
     report_risk(s, &s->unknown_scheme, RISK_ACL_SCHEME,
                 "ACLs use a custom scheme, whose clients lose their access",
                 "change these ACLs to digest, ip, sasl or x509 at the source");
@@ -224,22 +246,40 @@ static void report_access(const struct survey *s)
     report(s, &s->x509, FINDING_WARNING, "acl_x509", "ACLs name certificates",
            "they keep their access only if the members have a zks:// address, and their CA in "
            "--trusted-ca-file");
-    if (s->skips_acls)
-        report(s, &s->restricted, FINDING_WARNING, "acl_skipped",
-               "this cluster runs with skipACL, so every client bypasses the ACLs",
-               "remove that setting, unless the source has it too");
+    const char *skipped = "this cluster runs with skipACL, so every client bypasses the ACLs";
+    const char *remedy = "remove that setting, unless the source has it too";
+    if (s->skips_acls && members.in_place) /* the setting is from the source's own zoo.cfg */
+        report(s, &s->restricted, FINDING_WARNING, risk_name(RISK_ACL_SKIPPED), skipped, remedy);
+    else if (s->skips_acls)
+        report_risk(s, &s->restricted, RISK_ACL_SKIPPED, skipped, remedy);
     if (check_target_authenticates(import))
         check_finding(import, FINDING_WARNING, "authentication",
                       "this cluster has authentication enabled, so a ZooKeeper client is refused "
                       "unless it logs in, by its certificate or with `addauth synod "
                       "USER:PASSWORD`: give each one a user with permission for its paths, or run "
                       "`synod auth disable`");
-    else if (!import->session->endpoints[0].url.local) /* a socket does not imply an open port */
+    else if (members.etcd_port_open)
         report_risk(
             s, &s->restricted, RISK_AUTHENTICATION,
             "authentication is disabled, so clients of this cluster's etcd port can bypass the "
             "ACLs",
             "enable authentication, or block that port");
+}
+
+/* Any ephemeral node may be a lock. A running source still has its clients when the import starts,
+ * so only its last step needs them gone. */
+static void report_ephemeral(const struct survey *s)
+{
+    const char *what =
+        "ephemeral nodes are not copied, so their locks would be free in this cluster";
+    if (s->source->files)
+        report_risk(s, &s->ephemeral, RISK_HELD_LOCKS, what, "use a --grace above 0 to copy them");
+    else if (s->import->check.compares)
+        report_risk(s, &s->ephemeral, RISK_HELD_LOCKS, what, "stop their clients");
+    else
+        report(s, &s->ephemeral, FINDING_WARNING, "ephemeral", "ephemeral nodes are not copied",
+               "the import finishes only after their sessions have ended. To keep them, import the "
+               "source's files");
 }
 
 static void report_all(const struct survey *s)
@@ -261,9 +301,7 @@ static void report_all(const struct survey *s)
            "some data is larger than this cluster lets a ZooKeeper client write",
            "raise --zookeeper-max-packet-bytes, up to 3145728");
     report_access(s);
-    report(s, &s->ephemeral, FINDING_WARNING, "ephemeral", "ephemeral nodes are not copied",
-           "stop their owners before the switch, or import the source's files with a --grace "
-           "above 0");
+    report_ephemeral(s);
     if (!s->source->files && import->check.only && !import->check.compares)
         check_finding(import, FINDING_WARNING, "node_types",
                       "a running ZooKeeper does not show which nodes are containers or have a TTL, "
@@ -293,6 +331,8 @@ bool survey_tree(struct graft *g, const struct survey_source *source)
         source->identify(source->owner, &evidence, audits);
     else if (audits)
         survey_audit(g, source, &evidence);
+    if (source->check != nullptr)
+        source->check(source->owner);
     report_all(&s);
     arena_release(&s.arena);
     guard_start(import, &evidence);

@@ -25,6 +25,8 @@ struct survey_source {
                  struct survey_stat *ret_stats);
     /* For a server: survey_audit, and whether it is the cluster itself. */
     void (*identify)(void *owner, struct evidence *evidence, bool audits);
+    /* For files: reports whether they are all that the source has. */
+    void (*check)(void *owner);
     bool files;    /* the modes of containers and TTL nodes are known */
     bool sessions; /* ephemeral nodes are copied */
 };

@@ -31,10 +31,11 @@ static struct bytes path_of(const struct options *options)
 
 static enum exit_code check_usage(const struct options *options)
 {
-    static const char *const of_files[] = {"replace", "overwrite", "log-dir", "grace", NULL};
-    static const char *const of_servers[] = {
-        "once",    "source-cacert", "source-cert", "source-key",
-        "replace", "overwrite",     "digest",      NULL};
+    static const char *const of_files[] = {"replace", "overwrite",    "log-dir",
+                                           "grace",   "compare-with", NULL};
+    static const char *const of_servers[] = {"once",       "source-cacert", "source-cert",
+                                             "source-key", "replace",       "overwrite",
+                                             "digest",     "lock-timeout",  NULL};
     const char *chroot = chroot_of(options->arguments[1]);
     enum exit_code code = migrate_source_is_files(options->arguments[1])
                               ? import_check_flags(options, "ZooKeeper's files", of_files)

@@ -672,7 +672,7 @@ ADMINISTRATION = [
     Row("role delete {k}", before=ROLE, after=("role list", lacks("{k}"))),
 ]
 COPYING = [
-    Row("import {data} --once --source-user {root} --source-cacert {ca} --force", check=check_import,
+    Row("import {data} --once --source-user {root} --source-cacert {ca} --accept=access_gained,access_lost", check=check_import,
         prepare=lambda trial: trial.others["data"].ask("put imported 1")),
     Row("make-mirror {source} --endpoints {data} --prefix {k} --dest-user {root} --dest-cacert {ca}", until=mirrored,
         prepare=lambda trial: trial.others["data"].ask(trial.fill(OLD))),

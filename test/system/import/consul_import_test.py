@@ -80,7 +80,10 @@ def copies(check, importer, source, url, *flags, **variables):
     source.put(f"kv/app/lock?acquire={session}", "holder").json()
     wanted, index = content(source), source.get("kv/?keys").index
     source.put("catalog/register", {"Node": "mainframe", "Address": "127.0.0.9", "Service": {"Service": "db"}}).json()
-    importer.checks("what stays behind", 0, ["1 key is locked", "(1 node, such as", "mainframe"], url, *flags, **variables)
+    importer.checks("what stays behind", 1, ["1 key is locked", "(1 node, such as", "mainframe", "--accept=external_services"],
+                    url, *flags, **variables)
+    importer.fails("external services", 1, "--accept=external_services", url, *flags, "--accept=held_locks", **variables)
+    flags = (*flags, "--accept=held_locks")
     check.equal("it writes nothing", content(target), {})
     report, warnings = importer(url, *flags, "--prefix", "/app/", "--datacenter", "dc1", **variables)
     count = len(wanted) - 1
@@ -94,7 +97,7 @@ def copies(check, importer, source, url, *flags, **variables):
     importer.fails("a target with keys", 1, "add --replace", url, **variables)
     importer(url, *flags, "--prefix", "other", **variables)
     check("another prefix needs no --replace", content(target) == wanted)
-    importer.checks("an exact copy", 0, [f"{len(wanted)} compared, 0 different"], url, **variables)
+    importer.checks("an exact copy", 0, [f"{len(wanted)} compared, 0 different"], url, *flags, **variables)
     source.delete("kv/app/many/00?recurse").json()
     source.put("kv/app/empty?flags=7").json()
     target.put("kv/app/extra", "x").json()
@@ -125,10 +128,10 @@ def from_consul(run, check, importer):
     url = f"http://{server.consul_address}/"
     server.http.request("POST", "query", {"Name": "nearest", "Service": {"Service": "db"}}).json()
     server.http.put("kv/app/empty").json()
-    importer.checks("a target without authentication", 1, ["problem: the source checks tokens", "prepared queries"], url,
+    importer.checks("a target without authentication", 1, ["problem: the source checks tokens", "--accept=prepared_queries"], url,
                     CONSUL_HTTP_TOKEN=MASTER)
-    importer.fails("a target without authentication", 1, "add --force", url, CONSUL_HTTP_TOKEN=MASTER)
-    copies(check, importer, server.http, url, "--force", CONSUL_HTTP_TOKEN=MASTER)
+    importer.fails("a target without authentication", 1, "add --accept=authentication", url, CONSUL_HTTP_TOKEN=MASTER)
+    copies(check, importer, server.http, url, "--accept=authentication", CONSUL_HTTP_TOKEN=MASTER)
     importer.fails("an unknown token", 1, "403 (ACL not found)", url, CONSUL_HTTP_TOKEN="wrong")
     importer.fails("no token", 3, "--source-token-file or CONSUL_HTTP_TOKEN", url)
     server.http.put("acl/policy", {"Name": "reader", "Rules": 'key_prefix "app/many/" { policy = "read" }'}).json()
@@ -136,10 +139,13 @@ def from_consul(run, check, importer):
     path = os.path.join(run.folder, "token")
     with open(path, "w", encoding="ascii") as file:
         file.write(READER + "\n")
-    report, warnings = importer("--force", CONSUL_HTTP_ADDR=server.consul_address,
+    accepted = "--accept=authentication,external_services,prepared_queries"
+    importer.fails("a limited token", 1, "--accept=hidden_keys", url, accepted, "--source-token-file", path)
+    accepted += ",hidden_keys"
+    report, warnings = importer(accepted, CONSUL_HTTP_ADDR=server.consul_address,
                                 CONSUL_HTTP_TOKEN_FILE=path, CONSUL_HTTP_TOKEN="wrong")
-    check("a limited token gets a warning", report["written"] == 200 and "ACLs may hide" in warnings, (report, warnings))
-    check.equal("--source-token-file", importer(url, "--replace", "--force", "--source-token-file", path)[0]["read"], 200)
+    check("that risk can be accepted", report["written"] == 200 and "ACLs may hide" in warnings, (report, warnings))
+    check.equal("--source-token-file", importer(url, "--replace", accepted, "--source-token-file", path)[0]["read"], 200)
     importer.member.http.put("kv/hidden", "x").json()
     importer.fails("--replace with a limited token", 1, "would delete the key hidden", url, "--replace", "--source-token-file", path)
     check.equal("it keeps the key", importer.member.http.get("kv/hidden?raw").text, "x")
@@ -230,6 +236,10 @@ def changing_sources(check, importer, mock):
         mock.keys.update(k099=b"changed", new=b"new")
         mock.index += 1
 
+    def lock_after_the_checks(_, response):
+        copying = importer.member.http.get("kv/k000?raw").text == "late"
+        return response.replace(b'"Flags": 0, ', b'"Flags": 0, "Session": "s", ') if copying else response
+
     def churn():
         mock.index += 1
 
@@ -241,6 +251,9 @@ def changing_sources(check, importer, mock):
     importer.fails("a source that keeps changing", 1, "still receiving writes", mock.reset(before_list=churn), "--replace")
     importer.fails("another writer at the target", 1, "the key k000 differs",
                    mock.reset(keys={"k000": b"mine"}, before_list=interfere), "--replace")
+    mock.reset(framing="eof", tamper=lock_after_the_checks, before_read=first_time(churn))
+    mock.keys["k000"] = b"late"
+    importer.fails("a lock that is acquired during the import", 1, "The import is unfinished", mock.url, "--replace")
     importer(mock.reset(), "--replace")
     importer(mock.reset(), "--replace", "--prefix", "k")
     copied = mock.index
@@ -277,9 +290,9 @@ def odd_sources(run, check, importer, mock):
     ]:
         importer.member.http.delete("kv/?recurse").json()
         errors = importer.fails(name, 1, words, mock.reset(**changes))
-        check("it writes nothing, and names the way out", not content(importer.member.http) and "--force" in errors, errors)
-        _, warnings = importer(mock.url, "--force")
-        check("--force copies the visible keys", words in warnings and mock.copied_to(importer.member), warnings)
+        check("it writes nothing, and names the way out", not content(importer.member.http) and "=hidden_keys" in errors, errors)
+        _, warnings = importer(mock.url, "--accept=hidden_keys,authentication")
+        check("--accept copies the visible keys", words in warnings and mock.copied_to(importer.member), warnings)
     for name, status, words, changes in [
         ("a truncated list", 4, "truncated response", {"tamper": cut("GET")}),
         ("truncated values", 4, "truncated response", {"tamper": cut("PUT"), "framing": "sized"}),

@@ -123,7 +123,8 @@ def rebuilt_source(t):
     if t.copy is LIVE:
         t.check("and leaves the new etcd writable", not t.alarms())
     if t.copy in (ZOOKEEPER, CONSUL):
-        t.expect("unless it is told to overwrite", "--overwrite", 0, "done")
+        t.expect("also with the override for newer data", "--overwrite", 1, "--accept=source_replaced")
+        t.expect("unless that risk is accepted", "--replace --accept=source_replaced", 0, "done")
 
 
 def restored_source(t):

@@ -17,6 +17,7 @@ from shards import put
 
 MODES = (["--once"], ["--live"])
 ROOTS = ["--source-user=root:pw", "--user=root:pw"]
+V2, GAIN = "--accept=stays_behind", "--accept=access_gained"
 check = cluster.Checks()
 
 
@@ -55,14 +56,14 @@ def sizes(run: Any) -> None:
         done = imports(run, old, new, *mode, "--check", "--json")
         found = {(line["state"], line["kind"]) for line in map(json.loads, done.stdout.splitlines()) if "kind" in line}
         check.equal(f"{mode} --check reports everything at once", (done.returncode, found),
-                    (1, {("problem", "quota"), ("problem", "request_size"), ("warning", "stays_behind")}))
-        ends(f"{mode} is refused even with --force", imports(run, old, new, *mode, "--force"), 1,
+                    (1, {("problem", "quota"), ("problem", "request_size"), ("problem", "stays_behind")}))
+        ends(f"{mode} is refused even with --accept", imports(run, old, new, *mode, V2), 1,
              '"b\\x0a"', "--max-request-bytes 1048576", "--quota-backend-bytes", "nothing was written")
     untouched("too large", new)
     source.DeleteRange(api.DeleteRangeRequest(**shards.span(b"random/")), timeout=60)
     for key in (b"a", b"b\n", *(b"zeros/%d" % number for number in range(12))):
         put(source, key, bytes(300000))
-    ends("data that fits when compressed is not refused", imports(run, old, new, "--check"), 0, "before compression")
+    ends("data that fits when compressed is not refused", imports(run, old, new, "--check", V2), 0, "before compression")
 
 
 def comparison(run: Any) -> None:
@@ -95,30 +96,38 @@ def access(run: Any) -> None:
         ends(" ".join(words), synod(run, *words, "--endpoints", made.endpoints[0], "--user=root:pw"), 0)
 
     shards.enable_users(new, b"app/a", "pw")
-    ends("--live would lock out anonymous clients", imports(run, old, new, "--live", ROOTS[1]), 1, "only at the target", "--force")
+    ends("--live would lock out anonymous clients", imports(run, old, new, "--live", ROOTS[1]), 1, "only at the target",
+         "--accept=access_lost")
     ends("the plain import only warns of that", imports(run, old, new, "--check", ROOTS[1]), 0, "only at the target")
     ends("a target user without the root role", imports(run, old, new, "--check", "--user=app:secret"), 1, "root role (--user)")
     shards.enable_users(old, b"app/", "pw")
     at(old, "user", "add", "bob:pw")
     at(new, "user", "add", "eve:pw")
+    at(new, "user", "grant-role", "eve", "app")
     at(new, "role", "grant-permission", "app", "read", "other")
     for mode in MODES:
-        ends(f"{mode} would expose the keys", imports(run, old, unprotected, *mode, ROOTS[0]), 1, "only at the source", "--force")
+        ends(f"{mode} would expose the keys", imports(run, old, unprotected, *mode, ROOTS[0]), 1, "only at the source", GAIN)
         ends(f"{mode} names who loses and gains access", imports(run, old, new, *mode, *ROOTS), 1, 'user "bob"',
              '"app" would lose read access at "app/"', '"app" would gain read access at "other"', '"eve" exists only')
     untouched("refused", unprotected)
+    ends("a user that only the target has", imports(run, old, new, "--check", *ROOTS), 1, 'problem: the user "eve" exists only')
+    at(new, "user", "revoke-role", "eve", "app")
+    ends("does not count without a permission", imports(run, old, new, "--check", *ROOTS), 1, without='"eve"')
     at(new, "user", "add", "bob:pw")
     at(new, "role", "grant-permission", "app", "readwrite", "app/", "app/a")
     at(new, "role", "grant-permission", "app", "read", "app/b", "app0")
     ends("a gap between ranges", imports(run, old, new, "--check", *ROOTS), 1, 'would lose write access at "app/b"')
     at(new, "role", "grant-permission", "app", "readwrite", "app/b", "--from-key")
     ends("other ranges that cover the same keys", imports(run, old, new, "--check", *ROOTS), 1, "would gain", without="would lose")
-    ends("a user who would gain access", imports(run, old, new, "--once", *ROOTS), 1, "would gain", "--force")
-    ends("--force accepts the gain", imports(run, old, new, "--check", "--force", *ROOTS), 0, "warning: the user")
+    ends("a user who would gain access", imports(run, old, new, "--once", *ROOTS), 1, "would gain", GAIN)
+    ends("--accept allows the gain", imports(run, old, new, "--check", GAIN, *ROOTS), 0, "warning: the user")
     at(old, "role", "grant-permission", "app", "read", "", "--prefix")
-    ends("a source user without the root role", imports(run, old, new, "--once", "--source-user=app:secret", ROOTS[1]), 0, "not compared")
-    ends("--force accepts the exposure", imports(run, old, unprotected, "--live", "--force", ROOTS[0]), 0, "warning: authentication")
-    ends("and a rerun after the switch needs no --force", imports(run, old, unprotected, "--live", ROOTS[0]), 0)
+    limited = "--once", "--source-user=app:secret", ROOTS[1]
+    ends("a source user without the root role", imports(run, old, new, *limited), 1, "not compared", "--accept=access_unknown")
+    ends("can be accepted", imports(run, old, new, *limited, "--accept=access_unknown"), 0, "not compared")
+    ends("--accept allows the exposure", imports(run, old, unprotected, "--live", GAIN + ",access_lost", ROOTS[0]), 0,
+         "warning: authentication")
+    ends("and a rerun after the switch needs no --accept", imports(run, old, unprotected, "--live", ROOTS[0]), 0)
 
 
 def certificate_login(run: Any) -> None:

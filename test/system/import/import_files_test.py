@@ -101,7 +101,7 @@ def checks(run, check, target):
     whole = write(run, "whole", WHOLE)
     for scheme, words in ((b"custom", "custom scheme"), (b"sasl", "JAAS")):
         folder = write(run, scheme.decode(), START | {"log.100000003": log(create(LOST, 3, scheme=scheme))})
-        said = tool(run, *target.importer, folder, "--replace", *(["--force"] if scheme == b"sasl" else []), fails=scheme == b"custom")
+        said = tool(run, *target.importer, folder, "--replace", "--accept=authentication", fails=scheme == b"custom")
         said += "" if scheme == b"custom" else tool(run, *target.importer, folder, "--check")
         check(f"an ACL with the scheme {scheme.decode()}", words in said and "/lost" in said and "warning: ACLs use" not in said, said)
     check("--check: another ACL", "/lost has a different ACL" in tool(run, *target.importer, whole, "--check", fails=True))
@@ -111,12 +111,22 @@ def checks(run, check, target):
     check("--check: an extra node", "/lost is only in this cluster" in said, said)
 
 
+def skipped_sessions(run, check, target):
+    lock = sized(b"/lock") + sized(b"") + struct.pack(">ii", 1, 31) + sized(b"world") + sized(b"anyone") + b"\1" + struct.pack(">i", 4)
+    folder = write(run, "locked", WHOLE | {"log.100000004": log(session(E1 + 4), record(E1 + 5, 1, lock))})
+    said = tool(run, *target.importer, folder, "--replace", "--grace=0s", fails=True)
+    check("a lock must not stay behind", "/lock" in said and "--accept=held_locks" in said, said)
+    check("with its session, it is imported", "1 session" in tool(run, *target.importer, folder, "--replace"))
+
+
 def running_source(run, check, target):
     folder = write(run, "running", WHOLE)
     with open(os.path.join(folder, "log.100000003"), "ab"):  # as ZooKeeper keeps its newest log
         said = tool(run, *target.importer, folder, "--replace", fails=True)
         check("the files of a running ZooKeeper are refused", f"process {os.getpid()} " in said and "nothing was written" in said, said)
-        tool(run, *target.importer, folder, "--replace", "--force")
+        said = tool(run, *target.importer, folder, "--replace", "--accept=authentication", fails=True)
+        check("also if another risk is accepted", "--accept=source_running" in said, said)
+        tool(run, *target.importer, folder, "--replace", "--accept=source_running")
     with open(os.path.join(folder, "log.100000003"), "rb"):
         check("a reader does not count", "done" in tool(run, *target.importer, folder, "--replace"))
 
@@ -134,6 +144,7 @@ def test(run):
         client.close()
     checks(run, check, target)
     running_source(run, check, target)
+    skipped_sessions(run, check, target)
     check.finish()
 
 

@@ -86,8 +86,8 @@ def live(run, check, source, theirs):
     command += ["--digest", "ann:secret"]
     ours = connect(target.address)
     said = tool(run, *command, "--once", fails=True)
-    check("refused: the etcd port would expose a node", "bypass the ACLs" in said and "anyway, add --force" in said, said)
-    command += ["--force"]
+    check("refused: the etcd port would expose a node", "bypass the ACLs" in said and "add --accept=authentication" in said, said)
+    command += ["--accept=authentication"]
     said = tool(run, *command, "--check")
     check("--check names what is not kept, and writes nothing", "containers" in said and not ours.exists("/top"), said)
     tool(run, *command, "--once")
@@ -153,7 +153,7 @@ def checks(run, check):
     reports = [json.loads(line) for line in tool(run, *command, "--check", "--json", fails=True).splitlines() if line[0] == "{"]
     check.equal("all findings at once", {(r["state"], r["kind"]) for r in reports if "kind" in r},
                 {("problem", "unreadable"), ("problem", "request_size"), ("warning", "ephemeral"), ("warning", "node_types")})
-    command += ["--digest", "ann:secret", "--force"]
+    command += ["--digest", "ann:secret", "--accept=authentication,held_locks"]
     said = tool(run, *command, "--once", fails=True)
     check("a large node is named before any write", "/kafka/large" in said and "--max-request-bytes" in said and not ours.exists("/kafka"), said)
     theirs.set("/kafka/large", b"x" * 1500000)
@@ -206,7 +206,7 @@ def files(run, check, source, theirs):
     early.cluster.start()
     said = tool(run, *early.importer, source.data, fails=True)
     check("the files of a running ZooKeeper are refused", "still has" in said and "warning: process" not in said, said)
-    tool(run, *early.importer, source.data, "--force")
+    tool(run, *early.importer, source.data, "--accept=authentication,source_running")
     early.cluster.stop()
     source.kill()
     target = Synod(run, "from-files", source.address)
@@ -222,7 +222,7 @@ def files(run, check, source, theirs):
     os.rename(log, away)
     check("a missing log is noticed", "missing" in tool(run, *target.importer, source.data, fails=True))
     os.rename(away, log)
-    tool(run, *target.importer, source.data, "--force")
+    tool(run, *target.importer, source.data, "--accept=authentication")
     tool(run, *target.importer, source.data, "--check")
     target.member.stop()
     target.start()

@@ -120,7 +120,7 @@ def etcd(run, check):
     migration.expect("the check names a missing user", first_check, 1, "web")
     migration.site.write("secrets/web.password", "kept\n")
     migration.site.describe([1, 2, 3], users="  web: {readwrite: [web/]}\n")
-    migration.site.apply()
+    migration.site.apply("--prune")
     migration.expect("and passes once it is listed", first_check, 0)
     migration.follow(copy, signal.SIGKILL)
     migration.await_status(True)

@@ -216,7 +216,8 @@ def check_cluster(run, check):
     jute.wait_listed(made)
     with serving(run, check, "source", JAAS) as source:
         Connection(source.port)("create", "/imported", "", [(31, "sasl", "ann"), (17, "world", "anyone")], 0)
-        tool(run, run.binary, "import", "zookeeper", "--endpoints", first.endpoint, "--once", "--force", source.address, "/imported")
+        tool(run, run.binary, "import", "zookeeper", "--endpoints", first.endpoint, "--once", "--accept=authentication",
+             source.address, "/imported")
     ann, bob = log_in(first.zk_port, "ann")[0], log_in(first.zk_port, "bob")[0]
     check.equal("imported sasl ACLs match", [one("setData", "/imported", "", -1).error for one in (ann, bob)], [0, NO_AUTH])
     answers = [*ann.pipeline(("create", "/a", "", [(31, "auth", "")], 0),
