@@ -1,7 +1,8 @@
 /* Runs a child command under a guard process, which kills it if this process dies or the time limit
  * passes. The guard is needed because the kernel notifies only a direct child of its parent's
  * death. It leads the command's session, and adopts its orphans, so it also finds the descendants
- * that have left the session. This process sends its signals through the guard. */
+ * that have left the session. This process sends its signals through the guard. The guard
+ * exits only after the processes that it has to kill have ended. */
 #include "cli/child.h"
 
 #include "cli/descendants.h"
@@ -23,6 +24,8 @@
 
 #define LIMIT_STEP_MS 2  /* smaller changes may come from rounding */
 #define CLOSED_MAX 65536 /* descriptors that are closed one by one, before Linux 5.9 */
+static constexpr int64_t PAUSE_MS_MAX = 500; /* between two sweeps; it doubles from 1 ms */
+static constexpr int64_t REPORT_MS = 2000;   /* after which a surviving process is reported */
 /* Requests to the guard. */
 #define SIGNAL_LIMIT SIGRTMIN /* carries the milliseconds */
 #define SIGNAL_KILL (SIGRTMIN + 1)
@@ -131,6 +134,45 @@ static void guard_step(struct guard *guard, const sigset_t *all)
     }
 }
 
+/* Returns early when a child ends. It discards other signals, because all that they could reach has
+ * been killed. */
+static void guard_pause(const sigset_t *all, int64_t ms)
+{
+    int64_t until_ms = now_ms() + ms;
+    for (int64_t left = ms; left > 0; left = until_ms - now_ms()) {
+        const struct timespec limit = {left / 1000, left % 1000 * 1000000};
+        if (sigtimedwait(all, nullptr, &limit) == SIGCHLD)
+            return;
+    }
+}
+
+static void report_survivor(pid_t survivor)
+{
+    char which[32] = "a process";
+    if (survivor != 0)
+        snprintf(which, sizeof which, "process %d", (int)survivor);
+    dprintf(STDERR_FILENO,
+            "synod: waiting for %s of the command, which cannot be killed; to stop it sooner, kill "
+            "it as its owner or as root\n",
+            which);
+}
+
+/* There is no time limit, because the parent releases the lock or the job when the guard exits. */
+static void guard_end_descendants(bool spares_daemons, const sigset_t *all)
+{
+    struct sweep sweep = {.spares_daemons = spares_daemons};
+    int64_t report_ms = now_ms() + REPORT_MS;
+    int64_t pause_ms = 1;
+    while (!descendants_sweep(&sweep)) {
+        if (now_ms() >= report_ms) {
+            report_survivor(sweep.survivor);
+            report_ms = INT64_MAX;
+        }
+        guard_pause(all, pause_ms);
+        pause_ms = 2 * pause_ms < PAUSE_MS_MAX ? 2 * pause_ms : PAUSE_MS_MAX;
+    }
+}
+
 [[noreturn]] static void guard_run(struct guard *guard, const sigset_t *all)
 {
     guard->kills = getppid() != guard->parent;
@@ -138,22 +180,24 @@ static void guard_step(struct guard *guard, const sigset_t *all)
         guard_step(guard, all);
     if (guard->command != 0) /* first, or a script would go on when its child dies */
         kill(guard->command, SIGKILL);
-    descendants_signal_session(getpid(), SIGKILL);
-    if (guard->kills || guard->signalled || !WIFEXITED(guard->status))
-        descendants_kill_all();
-    if (guard->kills)
-        kill(0, SIGKILL); /* this needs no /proc, and ends the guard too */
-    _exit(code_of(guard->status));
+    bool exited_by_itself = !guard->kills && !guard->signalled && WIFEXITED(guard->status);
+    guard_end_descendants(exited_by_itself, all);
+    _exit(guard->kills ? 128 + SIGKILL : code_of(guard->status));
 }
 
-/* musl has no closefrom. */
-static void close_all(void)
+/* Keeps only standard error. If that was closed at the start, its number may belong to one of our
+ * own descriptors, which all have FD_CLOEXEC. musl has no closefrom. */
+static void close_inherited(void)
 {
+    close(STDIN_FILENO);
+    close(STDOUT_FILENO);
+    if (fcntl(STDERR_FILENO, F_GETFD) != 0)
+        close(STDERR_FILENO);
 #ifdef SYS_close_range
-    if (syscall(SYS_close_range, 0U, ~0U, 0U) == 0)
+    if (syscall(SYS_close_range, STDERR_FILENO + 1U, ~0U, 0U) == 0)
         return;
 #endif
-    for (int fd = 0; fd < CLOSED_MAX; fd++)
+    for (int fd = STDERR_FILENO + 1; fd < CLOSED_MAX; fd++)
         close(fd);
 }
 
@@ -170,7 +214,7 @@ static void close_all(void)
         report_failure(launch);
     if (command == 0)
         become_command(launch);
-    close_all();
+    close_inherited();
     guard_run(&(struct guard){.parent = launch->parent, .command = command}, all);
 }
 
@@ -225,8 +269,9 @@ bool child_running(struct child *child)
     if (waitid(P_PID, (id_t)child->group, &ended, WEXITED | WNOHANG | WNOWAIT) == 0 &&
         ended.si_pid == 0)
         return true;
-    descendants_signal_session(child->group, SIGKILL); /* the guard may have been killed */
-    kill(-child->group, SIGKILL);
+    kill(-child->group, SIGKILL); /* the guard may have been killed before its work was done */
+    if (descendants_kill_session(child->group) != 0)
+        return true;
     waitpid(child->group, &status, 0);
     *child = (struct child){.code = code_of(status)};
     return false;

@@ -3,6 +3,7 @@
  *
  * Invariant: all its descendants are killed if it is killed, if it ends after child_signal, or if
  * this process dies. If it exits by itself, only those that have started a new session survive.
+ * It counts as running until all the others have ended, including those that cannot be killed.
  */
 #ifndef SYNOD_CLI_CHILD_H
 #define SYNOD_CLI_CHILD_H

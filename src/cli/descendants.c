@@ -10,18 +10,20 @@
 #include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
-#include <uv.h>
 
-#define PAUSE_MS_MAX 1024U /* between two scans; it doubles from 1 ms */
+static constexpr pid_t PID_LIMIT = 4 * 1024 * 1024; /* the highest that Linux allows */
+static constexpr pid_t PROBES_PER_CHECK = 1024;
 /* Fields of /proc/PID/stat, numbered as in proc(5). */
 #define FIELD_STATE 3
 #define FIELD_PARENT 4
+#define FIELD_THREADS 20
 #define FIELD_START 22
 
 struct process {
     pid_t pid;
     pid_t parent;
     uint64_t started; /* in clock ticks */
+    bool ended;       /* a zombie without running threads */
 };
 
 struct processes {
@@ -66,6 +68,10 @@ static bool process_read(pid_t pid, struct process *ret_process)
     *ret_process = (struct process){.pid = pid};
     for (int field = FIELD_STATE; at != NULL && field <= FIELD_START; field++) {
         at = strchr(at + 1, ' ');
+        if (at != NULL && field == FIELD_STATE)
+            ret_process->ended = at[1] == 'Z';
+        if (at != NULL && field == FIELD_THREADS && strtol(at, NULL, 10) > 1)
+            ret_process->ended = false;
         if (at != NULL && field == FIELD_PARENT)
             ret_process->parent = (pid_t)strtol(at, NULL, 10);
         if (at != NULL && field == FIELD_START)
@@ -130,26 +136,29 @@ void descendants_signal_session(pid_t session, int number)
 {
     DIR *all = processes_open();
     for (pid_t pid; (pid = processes_next(all)) != 0;) {
-        if (pid == session || getsid(pid) != session)
-            continue;
-        if (number == SIGKILL)
-            kill_with_group(pid, session);
-        else if (getpgid(pid) != session)
+        if (getsid(pid) == session && getpgid(pid) != session)
             kill(pid, number);
     }
 }
 
-/* True if a child is left. */
-static bool reap(void)
+/* A zombie does not count, because its parent may be a daemon that never reaps it. */
+pid_t descendants_kill_session(pid_t session)
 {
-    pid_t ended;
-    while ((ended = waitpid(-1, NULL, WNOHANG | __WALL)) > 0)
-        continue;
-    return ended == 0;
+    struct process process;
+    pid_t survivor = 0;
+    DIR *all = processes_open();
+    for (pid_t pid; (pid = processes_next(all)) != 0;) {
+        if (pid == session || getsid(pid) != session)
+            continue;
+        kill_with_group(pid, session);
+        if (survivor == 0 && process_read(pid, &process) && !process.ended)
+            survivor = pid;
+    }
+    return survivor;
 }
 
-/* Kills parents before their children. False if it finds none: /proc may hide a child. */
-static bool kill_visible(const struct process *own)
+/* Kills parents before their children. Returns the first, or 0: /proc may hide a child. */
+static pid_t kill_visible(const struct process *own)
 {
     struct processes young = processes_since(own);
     pid_t *found = calloc(young.count + 1, sizeof *found);
@@ -163,22 +172,55 @@ static bool kill_visible(const struct process *own)
             kill_with_group(young.of[i].pid, own->pid);
         }
     }
+    pid_t first = count > 1 ? found[1] : 0;
     free(found);
     free(young.of);
-    return count > 1;
+    return first;
+}
+
+static bool has_child(idtype_t type, pid_t id)
+{
+    siginfo_t ignored;
+    return waitid(type, (id_t)id, &ignored, WEXITED | WNOHANG | WNOWAIT | __WALL) == 0;
+}
+
+/* Reaps, and returns whether a child is left that must end. This needs no /proc. */
+static bool awaits_child(const struct sweep *sweep)
+{
+    while (waitpid(-1, nullptr, WNOHANG | __WALL) > 0)
+        continue;
+    return sweep->spares_daemons ? has_child(P_PGID, getpid()) : has_child(P_ALL, 0);
+}
+
+/* /proc may be missing, or hide setuid programs (hidepid). This tries every process ID, beginning
+ * with those that were assigned after ours. Returns whether it has killed a process. */
+static bool kill_hidden(const struct sweep *sweep)
+{
+    pid_t own = getpid();
+    bool killed = false;
+    for (pid_t step = 1; step < PID_LIMIT; step++) {
+        if (step % PROBES_PER_CHECK == 0 && !awaits_child(sweep))
+            break;
+        pid_t pid = (own + step) % PID_LIMIT;
+        pid_t session = pid > 0 ? getsid(pid) : -1;
+        if (session < 0)
+            continue;
+        if (session == own || (!sweep->spares_daemons && has_child(P_PID, pid)))
+            killed |= kill(pid, SIGKILL) == 0;
+    }
+    return killed;
 }
 
 /* A scan can miss a process whose parent exits meanwhile. Only the lack of children proves that no
  * descendant is left. */
-void descendants_kill_all(void)
+bool descendants_sweep(struct sweep *sweep)
 {
     struct process own;
-    if (!process_read(getpid(), &own))
-        return;
-    for (unsigned pause_ms = 1; pause_ms <= PAUSE_MS_MAX; pause_ms *= 2) {
-        bool found = kill_visible(&own);
-        if (!reap() || !found)
-            return;
-        uv_sleep(pause_ms);
-    }
+    sweep->survivor = descendants_kill_session(getpid());
+    if (!sweep->spares_daemons && awaits_child(sweep) && process_read(getpid(), &own))
+        sweep->survivor = kill_visible(&own);
+    bool awaits = awaits_child(sweep);
+    if (awaits && sweep->survivor == 0 && !sweep->probe_is_futile)
+        sweep->probe_is_futile = !kill_hidden(sweep);
+    return !awaits && sweep->survivor == 0;
 }

@@ -192,12 +192,13 @@ bool claim_hold(struct claim *claim, char *const *argv)
 {
     const struct synod_reply *held = claim->held;
     int64_t ttl_ms = held->ttl_s * 1000;
+    int64_t lease = held->lease;
     char numbers[2][24];
     const char *variables[] = {
         "SYNOD_LEASE", numbers[0],       held->token != 0 ? "SYNOD_TOKEN" : NULL,
         numbers[1],    "SYNOD_LOCK_KEY", held->bytes.data,
         NULL};
-    snprintf(numbers[0], sizeof numbers[0], "%" PRIx64, (uint64_t)held->lease);
+    snprintf(numbers[0], sizeof numbers[0], "%" PRIx64, (uint64_t)lease);
     snprintf(numbers[1], sizeof numbers[1], "%" PRId64, held->token);
     claim->give_up_ms = 0;
     while (!claim->over && synod_held_ms(claim->task) < ttl_ms / 3)
@@ -209,10 +210,16 @@ bool claim_hold(struct claim *claim, char *const *argv)
         !child_start(&claim->child, argv, variables, NULL, synod_held_ms(claim->task) + grace_ms))
         claim_end(claim, claim->child.code, NULL);
     claim->holding = true;
+    struct synod_task *renewal = nullptr;
     while (argv[0] != NULL ? child_running(&claim->child) : !claim->over) {
+        /* A lock that may be lost is no longer renewed. Its lease can outlast an outage, and must
+         * then stay for as long as a process that cannot be killed. */
+        if (claim->over && renewal == nullptr)
+            renewal = client_persist(synod_keep_alive(claim->session->synod, lease));
         child_limit(&claim->child, synod_held_ms(claim->task) + grace_ms);
         run_once(claim);
     }
+    synod_end(renewal);
     if (claim->child.code != 0)
         claim_end(claim, claim->child.code, NULL);
     claim->holding = false;

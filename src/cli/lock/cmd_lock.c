@@ -11,6 +11,7 @@
     "immediately if the lock key is deleted or this process dies. A frozen machine cannot\n"       \
     "kill anything, so COMMAND also receives a fencing token in SYNOD_TOKEN, which\n"              \
     "increases with each holder. Pass it to the systems that COMMAND writes to.\n"                 \
+    "A process that cannot be killed, as under sudo, keeps the lock until it ends.\n"              \
     "SYNOD_LOCK_KEY and SYNOD_LEASE are also set.\n"                                               \
     "Without COMMAND, prints the token and holds it until Ctrl-C.\n"                               \
     "Exit codes: COMMAND's code; 75 not acquired (--try, --wait), 76 lost, 1 rejected,\n"          \

@@ -2,7 +2,7 @@
  * synod queue work: each slot takes a job, runs the command on it, and settles it.
  *
  * Invariant: a command runs only while its job's visibility timeout is certainly running, so no two
- * workers process a job at once.
+ * workers process a job at once. A process that cannot be killed keeps its job until it ends.
  */
 #include "cli/child.h"
 #include "cli/stream/error_output.h"
@@ -38,7 +38,11 @@ struct slot {
     struct child child;
     char id[STREAM_ID_TEXT_SIZE];
     uint64_t delivery;
-    uint64_t limit_ns; /* when its run time is over; 0: no limit */
+    int64_t token;
+    int64_t hold_ms;              /* a lower bound of the visibility timeout */
+    struct synod_task *extension; /* see job_keep */
+    uint64_t extend_ns;           /* when the next one is due */
+    uint64_t limit_ns;            /* when its run time is over; 0: no limit */
     bool started;
     enum kill_reason killed;
     struct error_output errors;
@@ -121,6 +125,8 @@ static void job_start(struct worker *w, struct slot *slot, const struct synod_re
     char *object = NULL;
     struct bytes body = bytes_synod(job->entries->body);
     slot->delivery = job->entries->deliveries;
+    slot->token = job->token;
+    slot->hold_ms = synod_held_ms(slot->task);
     snprintf(slot->id, sizeof slot->id, "%s", job->entries->id);
     snprintf(token, sizeof token, "%" PRId64, job->token);
     snprintf(delivery, sizeof delivery, "%" PRIu64, slot->delivery);
@@ -168,10 +174,40 @@ static int64_t backoff_ms(const struct worker *w, const struct slot *slot)
     return ms < BACKOFF_MS_MAX ? ms : BACKOFF_MS_MAX;
 }
 
+static void extension_end(struct slot *slot)
+{
+    synod_end(slot->extension);
+    slot->extension = nullptr;
+}
+
+/* The library stops extending a job that may be lost. The visibility timeout can outlast an outage,
+ * and the job must then stay ours for as long as a process that cannot be killed. */
+static void job_keep(const struct worker *w, struct slot *slot)
+{
+    static const struct rpc_method settle = {"/synod.v1.Stream/Settle",
+                                             &synod__v1__settle_response__descriptor, nullptr};
+    Synod__V1__SettleRequest request = SYNOD__V1__SETTLE_REQUEST__INIT;
+    Synod__V1__Settlement item = SYNOD__V1__SETTLEMENT__INIT;
+    if (uv_hrtime() < slot->extend_ns)
+        return;
+    slot->extend_ns = uv_hrtime() + (uint64_t)slot->hold_ms / 4 * MILLISECOND;
+    item.id = slot->id;
+    item.token = slot->token;
+    item.outcome = SYNOD__V1__OUTCOME__EXTEND;
+    item.ms = slot->hold_ms;
+    request.stream = pb_text(w->options->arguments[1]);
+    request.group = pb_text(w->group);
+    request.items = (Synod__V1__Settlement *[]){&item};
+    request.n_items = 1;
+    slot->extension = session_start(w->session, &settle, &request.base, SYNOD_CALL_READS);
+    synod_set_context(slot->extension, slot);
+}
+
 static void job_settle(const struct worker *w, struct slot *slot)
 {
     char error[sizeof slot->errors.line + 100];
     struct text text = text_of(error, sizeof error);
+    extension_end(slot);
     error_output_close(&slot->errors);
     describe_failure(w, slot, &text);
     slot->task = synod_settle_with(
@@ -213,6 +249,9 @@ static bool slot_step(struct worker *w, struct slot *slot)
 {
     if (slot->phase == PHASE_RUNNING && command_finished(slot))
         job_settle(w, slot);
+    if (slot->phase == PHASE_RUNNING && slot->extension == nullptr &&
+        synod_held_ms(slot->task) == 0)
+        job_keep(w, slot);
     if (slot->phase == PHASE_SETTLING && stream_interrupts() > 1 && w->troubled)
         job_end(w, slot, "unsettled");
     if (slot->phase == PHASE_TAKING && stopping(w))
@@ -290,8 +329,13 @@ static void worker_run(struct worker *w)
     for (bool busy = true; busy; uv_run(loop, UV_RUN_ONCE)) {
         bool idle = true;
         busy = false;
-        for (struct synod_task *task; (task = synod_any(w->session->synod, 0)) != NULL;)
-            handle_reply(w, synod_context(task), synod_wait(task, 0));
+        for (struct synod_task *task; (task = synod_any(w->session->synod, 0)) != NULL;) {
+            struct slot *slot = synod_context(task);
+            if (task == slot->extension)
+                extension_end(slot);
+            else
+                handle_reply(w, slot, synod_wait(task, 0));
+        }
         for (size_t i = 0; i < w->slots_count; i++) {
             busy |= slot_step(w, &w->slots[i]);
             idle &= w->slots[i].phase == PHASE_TAKING;
