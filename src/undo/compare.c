@@ -32,12 +32,14 @@ void undo_conflict(struct key_change *change, const struct key_state *now)
     change->reason = now->exists ? "written after the preview" : "deleted after the preview";
 }
 
-static void decide(const struct undo *undo, struct key_change *change)
+static void decide(struct undo *undo, struct key_change *change)
 {
     const struct key_state *now = &change->now;
     change->reason = change->then.lock != NULL ? change->then.lock : now->lock;
     if (change->reason == NULL)
         change->reason = undo_election_reason(undo, change);
+    if (change->reason == NULL)
+        change->reason = undo_pattern_reason(undo, change);
     if (change->reason != NULL) {
         change->action = UNDO_SKIP;
     } else if (!change->then.exists && !undo->delete_new) {
@@ -65,6 +67,8 @@ static void compare_key(struct undo *undo, struct key_change *change)
     if (undo->code != EXIT_CODE_OK || undo_same(&change->then, &change->now))
         return;
     decide(undo, change);
+    if (undo->code != EXIT_CODE_OK)
+        return;
     change->then_size = change->then.value.size;
     change->now_size = change->now.value.size;
     if (undo->apply)

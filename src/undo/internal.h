@@ -149,6 +149,10 @@ void undo_compare(struct undo *undo);
 /* elections.c: why the key must be skipped although it has no lease; or NULL. */
 const char *undo_election_reason(const struct undo *undo, const struct key_change *change);
 
+/* patterns.c: the same for the keys of barriers and state machines. It may call the cluster, and
+ * set undo->code. */
+const char *undo_pattern_reason(struct undo *undo, const struct key_change *change);
+
 /* revision.c: sets the source from --as-of or --revision. A failure is printed. */
 enum exit_code undo_find_revision(struct undo *undo);
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """`synod undo`: the preview, its printed command, conflicts, the server's limits, permissions, archives and Consul keys."""
 import contextlib
+import hashlib
 import json
 import os
 import pathlib
@@ -399,11 +400,86 @@ def consul(undo):
     undo.shell(command, 1, "99 restored, 1 in conflict")
 
 
+class Machine:
+    """The stored parts of a state machine, as doc/formats/state-machine.md describes them."""
+
+    def __init__(self, undo, name):
+        self.undo, self.name, self.slot = undo, name, 1
+        self.last_ids = {}
+
+    def publish(self, topic, body):
+        entry = {"fields": [{"name": b64("data"), "value": b64(body)}]}
+        self.last_ids[topic] = self.undo.api.must("stream/publish", stream=f"{self.name}/{topic}".encode(), entries=[entry])["ids"][0]
+        return self.last_ids[topic]
+
+    def purge(self, topic, upto):
+        self.undo.api.must("stream/purge", stream=f"{self.name}/{topic}".encode(), upto=upto)
+
+    def snapshot(self, state, position=None):
+        """Returns its keys."""
+        self.slot, self.position = 1 - self.slot, position or self.publish("log", "command")
+        for piece in state:
+            self.publish(f"pieces-{self.slot}", piece)
+        record = {"format": 1, "position": self.position, "slot": self.slot, "size": len(state),
+                  "sha256": hashlib.sha256(state.encode()).hexdigest()}
+        keys = {f"{self.name}/seal": "", f"{self.name}/snapshot": json.dumps(record)}
+        self.undo.write(keys)
+        self.purge("log", self.position)
+        if (former := f"pieces-{1 - self.slot}") in self.last_ids:
+            self.purge(former, self.last_ids[former])
+        return keys
+
+
+def patterns(undo):
+    machine, ordinary = Machine(undo, "app/sum"), {"app/mode": "fast", "app/other/snapshot": '{"format": 1}', "app/other/seal": ""}
+    with archiving(undo, "patterns"):
+        undo.shell("synod barrier arrive app/run --parties 1 && synod barrier arrive app/reset --parties 1")
+        machine.snapshot("ab")
+        first = undo.write(ordinary)
+    machine.snapshot("cd")
+    current = machine.snapshot("ab")  # as the first, but for its position
+    current |= Machine(undo, "app/new").snapshot("ef")
+    undo.shell("synod barrier arrive app/run --parties 1 --phase 2 && synod barrier open app/reset && synod barrier close app/gate && "
+               "synod barrier arrive app/later --parties 1")
+    current |= {"app/run": "phase 3", "app/gate": "", "app/later": "phase 2"}
+    sources = f"--revision {first}", "--as-of latest --from patterns --key-file patterns.key"
+    for source in sources:
+        undo.write(dict.fromkeys(ordinary))
+        undo.shell(f"synod undo app/ {source} --delete-new --apply", 0, "3 restored, 7 skipped", "app/run  (it is a barrier's phase)",
+                   "app/sum/snapshot  (it belongs to a state machine)", "app/new/seal  (it belongs", "may be a closed barrier")
+        for part in "app/run", "app/sum/snapshot", "app/new/seal", "app/ --match '*/reset'":
+            undo.shell(f"synod undo {part} {source} --delete-new --apply", 0, "Keys: 1 skipped")
+        undo.holds("only the ordinary keys are written", "app/", ordinary | current)
+    undo.shell(f"synod undo app/gate --revision {first} --delete-new --apply", 0, "1 deleted")
+
+    same_position = undo.revision()
+    machine.snapshot("gh", machine.position)
+    record = machine.snapshot("ij", machine.position)["app/sum/snapshot"]
+    machine.publish("log", "later")
+    last = undo.revision()
+    undo.delete("app/sum/")
+    for source in *sources, f"--revision {same_position}":
+        undo.shell(f"synod undo app/sum/ {source} --apply", 0, "Keys: 2 skipped", "snapshot that is gone")
+    undo.shell(f"synod undo app/sum/ --revision {last} --apply", 0, "1 restored, 1 skipped")
+    undo.holds("a deleted record comes back only if its snapshot is complete", "app/sum/", {"app/sum/snapshot": record})
+
+    machine.snapshot("kl")
+    machine.snapshot("ij")
+    undo.delete("app/sum/")
+    undo.shell(f"synod undo app/sum/ --revision {last} --apply", 0, "Keys: 2 skipped")  # the same pieces, but the log is trimmed
+    machine.snapshot("mn")
+    last = undo.revision()
+    undo.delete("app/sum/")
+    undo.api.must("stream/delete", stream=b"app/sum/log")
+    undo.shell(f"synod undo app/sum/ --revision {last} --apply", 0, "Keys: 2 skipped")
+
+
 def test(run):
     check = cluster.Checks()
     small = Undo(run, check, "--max-txn-ops", "10", "--max-request-bytes", "20000")
     for part in (usage, preview_and_apply, quoting_and_matching, elections, conflicts, races, limits_and_permissions):
         part(small)
+    patterns(Undo(run, check, name="patterns-member"))
     large = Undo(run, check, name="large")
     from_archive(large, small)
     consul(large)
