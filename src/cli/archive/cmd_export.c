@@ -29,9 +29,11 @@ static const struct options_spec spec = {
     .description =
         "Replays the archive, and writes a backup that `synod snapshot restore` and etcd's tools\n"
         "can restore. It needs no cluster, and about as much memory as a member. A time that the\n"
-        "archive does not cover is an error. FILE is replaced once the backup is complete. It is\n"
-        "not encrypted, and contains password hashes. Under sudo, it belongs to the user who ran\n"
-        "sudo, if its directory does.\n"
+        "archive does not cover is an error. FILE is replaced once the backup is complete.\n"
+        "Unless it was an export of the same history that the archive still covers, it is kept as\n"
+        "FILE.kept-TIME. The backup is not encrypted, and contains password hashes. Under sudo, "
+        "it\n"
+        "belongs to the user who ran sudo, if its directory does.\n"
         "The backup has the last users, roles and tokens in the archive, so that a restore brings\n"
         "back no revoked access.\n",
     .examples =
@@ -129,19 +131,42 @@ static const char *write_backup(struct backup *backup, int fd, uint64_t *ret_siz
     return failure;
 }
 
-static enum exit_code write_file(struct machine *machine, int fd, const char *path,
-                                 uint64_t *ret_size)
+/* An archive does not record its cluster's lineage. This ID stands in for it, so that an export
+ * replaces only an export of the same history. */
+static uint64_t lineage_of(const struct archive_history *history)
 {
-    struct backup *backup = backup_begin(machine, machine_term(machine), 0, mem_system());
+    return hash_fold(hash_fold(history->cluster, history->generation), history->created_ms) | 1;
+}
+
+/* Operators export several times to one file until they have found the right time. Copies of states
+ * that the archive still has would only spread its secrets. */
+static uint64_t stored_slot_of(const struct archive_history *history)
+{
+    bool intact = history->damage[0] == '\0' && history->hole[0] == '\0';
+    return intact ? history->end.next_slot - 1 : 0;
+}
+
+struct written {
+    uint64_t size;
+    char kept[PATH_MAX]; /* see keep_other_history */
+};
+
+static enum exit_code write_file(struct machine *machine, const struct archive_history *history,
+                                 int fd, const char *path, struct written *ret_written)
+{
+    struct backup *backup =
+        backup_begin(machine, machine_term(machine), lineage_of(history), mem_system());
     const char *failure =
-        backup != NULL ? write_backup(backup, fd, ret_size) : "OpenSSL has no SHA-256";
+        backup != NULL ? write_backup(backup, fd, &ret_written->size) : "OpenSSL has no SHA-256";
     backup_end(backup);
+    progress_clear();
+    if (failure == NULL)
+        failure = keep_other_history(partial, path, stored_slot_of(history), ret_written->kept);
     if (failure == NULL && (rename(partial, path) != 0 || !sync_parent(path)))
         failure = strerror(errno);
     if (failure != NULL)
         return cannot_write(path, failure);
     partial[0] = '\0';
-    progress_clear();
     return EXIT_CODE_OK;
 }
 
@@ -167,7 +192,7 @@ static void apply_command(char *into, size_t capacity, struct bytes directory, c
 
 static void print_result(const struct options *options, const struct replayed *replayed,
                          const struct export_access *access, struct slot_digests digests,
-                         uint64_t size)
+                         const struct written *written)
 {
     const char *path = options->arguments[1];
     char line[4 * PATH_MAX + 128];
@@ -179,7 +204,9 @@ static void print_result(const struct options *options, const struct replayed *r
     if (options_bool(options, "json")) {
         struct json json = json_begin();
         json_text(&json, "file", path);
-        json_u64(&json, "size", size);
+        json_u64(&json, "size", written->size);
+        if (written->kept[0] != '\0')
+            json_text(&json, "kept", written->kept);
         json_u64(&json, "history", replayed->history);
         json_id(&json, "cluster", replayed->cluster);
         json_u64(&json, "slot", replayed->slot);
@@ -197,7 +224,7 @@ static void print_result(const struct options *options, const struct replayed *r
            replayed->history, replayed->slot);
     if (replayed->time_ms != 0)
         printf(", %s", format_utc(replayed->time_ms).text);
-    print_safely(stdout, ") to %s, %s.\n", path, format_size(size).text);
+    print_safely(stdout, ") to %s, %s.\n", path, format_size(written->size).text);
     export_access_print(access);
     char absolute[PATH_MAX];
     bool unknown = bytes_is(directory, "DIR");
@@ -222,7 +249,7 @@ static enum exit_code export_state(struct opened_archive *opened, const struct o
     struct text error = text_of(why, sizeof why);
     struct replayed replayed;
     struct export_access access;
-    uint64_t size = 0;
+    struct written written = {0};
     enum exit_code code = export_replay(opened, options, &access, &replayed);
     if (code != EXIT_CODE_OK)
         return code;
@@ -234,9 +261,11 @@ static enum exit_code export_state(struct opened_archive *opened, const struct o
     if (force || (!early && archive_no_later_move(source, &replayed))) {
         struct slot_digests digests = replay_digests(replayed.machine);
         export_access_apply(&access, &replayed);
-        code = write_file(replayed.machine, fd, options->arguments[1], &size);
+        const struct archive_history *history =
+            archive_history_numbered(opened->archive, replayed.history);
+        code = write_file(replayed.machine, history, fd, options->arguments[1], &written);
         if (code == EXIT_CODE_OK)
-            print_result(options, &replayed, &access, digests, size);
+            print_result(options, &replayed, &access, digests, &written);
     } else {
         progress_clear();
         code = opened_archive_fail(opened, why);

@@ -19,6 +19,7 @@ struct save_output {
     bool is_stdout;
     char path[PATH_MAX];    /* that the finished file gets; empty for a stream */
     char partial[PATH_MAX]; /* that it has until then */
+    char kept[PATH_MAX];    /* the new name of the file that it has displaced; usually empty */
 };
 
 extern const char output_busy[];
@@ -64,13 +65,29 @@ enum exit_code report_problem(const struct options *options, const char *name, c
 
 /* origin.c */
 struct origin {
-    uint64_t lineage; /* of the cluster; 0: unknown, as for etcd, release 0.7 and exports */
+    /* Of the cluster, or of an export's history in its archive. 0: unknown, as for etcd. */
+    uint64_t lineage;
+    uint64_t first_member; /* a hash of its ID */
+    uint64_t term;
     uint64_t slot;
     uint64_t size; /* 0: the file is unreadable, or is no backup */
 };
 
 /* It reads only a few pages. */
 struct origin origin_of(const char *path);
+/* False if another cluster wrote them, or the cluster was restored or recovered in between. */
+bool origin_same_history(const struct origin *a, const struct origin *b);
+/* It reads the whole file. -1: the file is unreadable, or is no backup. */
+int64_t origin_revision(const char *path);
+/* Gives a file the additional name PATH.kept-TIME, which no command replaces or deletes. On a file
+ * system without hard links, it renames the file. Returns NULL, or what is wrong. */
+const char *keep_file(const char *path, char ret_kept[static PATH_MAX]);
+/* Call it before the finished backup `partial` is renamed to `path`. Unless the file there is an
+ * earlier state of the same history, this keeps it and prints a warning. Otherwise `ret_kept` is
+ * empty. A later state is replaced too if the caller can write it again, which it can up to
+ * `stored_slot`. */
+const char *keep_other_history(const char *partial, const char *path, uint64_t stored_slot,
+                               char ret_kept[static PATH_MAX]);
 /* Publishes a file as `stem` and `extension`. If that would replace data that the file may lack, it
  * puts 16 hexadecimal digits between them. Sets the output's `name` and `path`. */
 const char *publish_beside(struct save_output *output, const char *stem, const char *extension);

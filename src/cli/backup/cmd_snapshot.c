@@ -52,6 +52,8 @@ static const struct options_spec spec = {
         "snapshots. Synod can restore etcd's, and the file member/snap/db of a stopped etcd.\n"
         "  save     downloads a snapshot from the first endpoint that has a quorum. If none has,\n"
         "           it keeps FILE, saves one member's data as FILE." UNCONFIRMED ", and fails.\n"
+        "           If FILE is from another cluster, from before a restore, or has newer data,\n"
+        "           it is kept as FILE.kept-TIME.\n"
         "           It skips a diverged member, unless that is the only endpoint.\n"
         "           --timeout limits the time without progress.\n"
         "           It checks the checksum. If FILE is -, it writes to standard output.\n"
@@ -84,6 +86,8 @@ static void print_saved(const struct options *options, const struct save_output 
         json_text(&json, "file", output->name);
         json_u64(&json, "size", saved->size);
         json_bool(&json, "confirmed", saved->current);
+        if (output->kept[0] != '\0')
+            json_text(&json, "kept", output->kept);
         json_end(&json);
     } else {
         print_safely(output->is_stdout ? stderr : stdout, "%s %s to %s\n",
@@ -96,8 +100,12 @@ static void print_saved(const struct options *options, const struct save_output 
 static const char *publish(struct save_output *output, const struct saved *saved)
 {
     char stem[PATH_MAX + sizeof UNCONFIRMED];
-    if (saved->current || output->path[0] == '\0')
-        return output_publish(output);
+    if (output->path[0] == '\0')
+        return NULL;
+    if (saved->current) {
+        const char *problem = keep_other_history(output->partial, output->path, 0, output->kept);
+        return problem != NULL ? problem : output_publish(output);
+    }
     snprintf(stem, sizeof stem, "%s." UNCONFIRMED, output->path);
     return publish_beside(output, stem, "");
 }

@@ -1,6 +1,6 @@
 /* Prunes the files of `synod backup`.
  *
- * Invariant: a file is deleted only if it has the lineage of the new backup. */
+ * Invariant: a file is deleted only if it is an earlier state of the new backup's history. */
 #include "cli/backup/backup.h"
 
 #include <fnmatch.h>
@@ -17,7 +17,8 @@ static int is_backup(const struct dirent *entry)
 }
 
 /* Lists the cluster's backups, oldest first. */
-static int list_own(const char *directory, uint64_t lineage, struct dirent ***ret_entries)
+static int list_own(const char *directory, const struct origin *newest,
+                    struct dirent ***ret_entries)
 {
     char path[PATH_MAX];
     int all = scandir(directory, ret_entries, is_backup, alphasort);
@@ -25,7 +26,8 @@ static int list_own(const char *directory, uint64_t lineage, struct dirent ***re
     for (int i = 0; i < all; i++) {
         struct dirent *entry = (*ret_entries)[i];
         snprintf(path, sizeof path, "%s/%s", directory, entry->d_name);
-        if (origin_of(path).lineage == lineage)
+        const struct origin origin = origin_of(path);
+        if (origin_same_history(&origin, newest))
             (*ret_entries)[count++] = entry;
         else
             free(entry);
@@ -38,23 +40,21 @@ static int list_own(const char *directory, uint64_t lineage, struct dirent ***re
     return count;
 }
 
-/* Has the cluster gone back since this older backup, as on an old copy of its disk? */
-static bool is_ahead_of(const char *path, uint64_t slot, int64_t revision)
+/* The cluster has gone back since this older backup, as on an old copy of its disk. The file must
+ * leave the series now, because it looks like any other once the cluster has caught up. */
+static void set_aside(const char *path)
 {
-    char why[256];
-    struct text ignored = text_of(why, sizeof why);
-    struct database database;
-    struct database_status status;
-    struct bytes bytes;
-    if (origin_of(path).slot > slot)
-        return true;
-    if (!file_map(path, &bytes))
-        return false;
-    bool ahead = database_open(bytes, false, &ignored, &database) == STATUS_OK &&
-                 database_status(&database, &ignored, &status) == STATUS_OK &&
-                 status.revision > revision;
-    file_unmap(bytes);
-    return ahead;
+    char kept[PATH_MAX];
+    const char *problem = keep_file(path, kept);
+    print_safely(stderr,
+                 "warning: %s is ahead of the new backup, so the cluster may have lost its data\n",
+                 path);
+    if (problem != nullptr) {
+        print_safely(stderr, "warning: cannot rename it (%s); move it elsewhere\n", problem);
+        return;
+    }
+    (void)unlink(path);
+    print_safely(stderr, "It is kept as %s. Restore it, or delete it\n", kept);
 }
 
 /* Names are timestamps, so they sort oldest first. A later name means that the clock is wrong, or
@@ -73,7 +73,7 @@ void series_prune(const char *directory, const char *name, int64_t keep, int64_t
               stderr);
         return;
     }
-    int count = list_own(directory, newest.lineage, &entries);
+    int count = list_own(directory, &newest, &entries);
     int dated = count;
     while (dated > 0 && strncmp(entries[dated - 1]->d_name, name, STEM_SIZE) > 0)
         dated--;
@@ -87,11 +87,11 @@ void series_prune(const char *directory, const char *name, int64_t keep, int64_t
     for (int i = 0; i < count; i++) {
         snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
         bool old = i < dated - keep && strcmp(entries[i]->d_name, name) != 0;
-        if ((old || i == dated - 2) && is_ahead_of(path, newest.slot, revision))
-            print_safely(stderr,
-                         "warning: %s is ahead of the new backup, so the cluster may have lost its "
-                         "data; --keep never deletes that file. Restore it, or delete it\n",
-                         path);
+        bool check_revision = old || i == dated - 2; /* which reads the whole file */
+        bool ahead = i < dated && (origin_of(path).slot > newest.slot ||
+                                   (check_revision && origin_revision(path) > revision));
+        if (ahead)
+            set_aside(path);
         else if (old && unlink(path) != 0)
             print_safely(stderr, "synod backup: %s: %s\n", path, strerror(errno));
         free(entries[i]);

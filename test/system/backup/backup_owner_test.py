@@ -1,5 +1,8 @@
 #!/usr/bin/python3
-"""`synod backup` prunes all old files of its own cluster, and no others. A save without a quorum replaces no good file."""
+"""`synod backup` prunes all old files of its own cluster, and no others. A save without a quorum replaces no good file.
+
+No save or export destroys the snapshot of another history.
+"""
 import hashlib
 import itertools
 import json
@@ -13,6 +16,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import cluster
 import etcd_api as api
+from archives import Archive
 from production import ROOT
 
 
@@ -86,11 +90,101 @@ def same_settings(run, check):
         put(member, b"only before the rollback")
     kept[-1] = series.add(member)
     check.equal("pruning continues after a restart", series.files(), kept)
-    wipe(made)
-    shutil.move(member.data + "-copy", member.data)
-    made.start()
+    go_back(made, noticed=False)
+    ahead = kept.pop().read_bytes()
     series.add(member)
-    check("a file that is ahead of its cluster stays", kept[-1].exists() and "is ahead" in series.said, series.said)
+    check("a file that is ahead of its cluster is reported", "is ahead" in series.said, series.said)
+    for _ in range(40):
+        put(member, b"after the rollback")
+    before_copy = series.add(member)
+    check("it stays when the cluster has caught up", ahead in map(pathlib.Path.read_bytes, series.files()), series.files())
+    go_back(made, noticed=True)
+    for _ in range(80):
+        put(member, b"on the copy")
+    series.add(member)
+    check("so does a file from before a start on a copied directory", before_copy.exists(), series.files())
+    made.stop()
+
+
+def go_back(made, noticed):
+    """Starts a single member on the copy of its directory. Without the file origin it cannot notice that, as on a volume's snapshot."""
+    data = made.members[0].data
+    made.stop()
+    shutil.rmtree(data)
+    shutil.copytree(data + "-copy", data)
+    if not noticed:
+        next(pathlib.Path(data).rglob("origin")).unlink()
+    made.start()
+
+
+def other_histories(run, check):
+    made, folder = run.cluster(1, name="saved", plain=True).start(), pathlib.Path(run.folder, "latest")
+    member, latest = made.members[0], folder / "latest.db"
+    folder.mkdir()
+    latest.touch()
+
+    def write(story, keeps, command=lambda: synod(member, "snapshot", "save", latest, "--json", "--timeout=30s")):
+        before, old = {path: path.read_bytes() for path in folder.iterdir()}, latest.read_bytes()
+        done = command()
+        kept = json.loads(done.stdout).get("kept")
+        check(f"{story}: it succeeds, and {'names the kept file' if keeps else 'keeps no file'}",
+              done.returncode == 0 and latest.read_bytes() != old and (kept in done.stderr if kept else True) and bool(kept) == keeps, done)
+        wanted = {**before, latest: latest.read_bytes(), **({pathlib.Path(kept): old} if kept else {})}
+        check(f"{story}: the files", {path: path.read_bytes() for path in folder.iterdir()} == wanted, os.listdir(folder))
+
+    def advance(writes):
+        for _ in range(writes):
+            put(member, os.urandom(8))
+
+    write("an empty file", False)
+    member.stop()
+    shutil.copytree(member.data, member.data + "-copy")
+    made.start()
+    advance(10)
+    write("a later state", False)
+    go_back(made, noticed=False)
+    write("a cluster that has gone back", True)
+    go_back(made, noticed=True)
+    advance(10)
+    write("a copied directory that has caught up", True)
+    wipe(made)
+    made.start()
+    advance(20)
+    write("a new cluster with the same settings", True)
+    wipe(made)
+    subprocess.run([run.binary, "snapshot", "restore", latest, "--data-dir", member.data, "--name", member.name, "--keep-revisions",
+                    "--initial-cluster", f"{member.name}={member.peer_url}", "--initial-advertise-peer-urls", member.peer_url,
+                    "--initial-cluster-token", made.token], check=True, capture_output=True)
+    made.start()
+    advance(40)
+    write("a restored cluster", True)
+    latest.write_bytes(latest.read_bytes()[:100])
+    write("an unreadable file", True)
+
+    def export(archive, *target):
+        return lambda: archive.command("export", str(latest), "--json", *target)
+
+    def extend(archive):
+        archiver = archive.follow(made.endpoints)
+        archive.wait_covered()
+        advance(3)
+        archive.wait_covered()
+        archiver.stop()
+        return archive, member.status(30).header.revision
+
+    archive, revision = extend(Archive(run, "first"))
+    write("an export over a snapshot", True, export(archive, f"--revision={revision - 1}"))
+    write("an export of a later state", False, export(archive, f"--revision={revision}"))
+    write("an export of an earlier state", False, export(archive, f"--revision={revision - 2}"))
+    shutil.copytree(archive.location, archive.location + "-copy")
+    extend(archive)
+    write("an export from the extended archive", False, export(archive, "--as-of=latest"))
+    archive.location += "-copy"
+    write("an export from an archive that has lost its end", True, export(archive, "--as-of=latest"))
+    wipe(made)
+    made.start()
+    advance(100)
+    write("an export of another cluster", True, export(extend(Archive(run, "second"))[0], "--as-of=latest"))
     made.stop()
 
 
@@ -166,7 +260,7 @@ def no_quorum(run, check):
 
 def test(run):
     check = cluster.Checks()
-    for story in same_settings, replaced_members, no_quorum:
+    for story in same_settings, other_histories, replaced_members, no_quorum:
         story(run, check)
     check.finish()
 
