@@ -43,7 +43,6 @@ static void on_answer(void *owner, const struct answer *answer)
     struct call *call = owner;
     struct relay *relay = call->state;
     relay->request = NULL;
-    list_remove(&relay->creation);
     if (answer->message->streams)
         relay->transfer = transfer_begin(call, answer);
     else if (answer->status != 500 || !bytes_is(answer->message->method, "GET") ||
@@ -61,8 +60,6 @@ static void on_woken(struct call *call)
 static void on_over(struct call *call)
 {
     struct relay *relay = call->state;
-    if (relay->request != NULL)
-        list_remove(&relay->creation);
     agent_request_free(relay->request);
     transfer_free(relay->transfer);
     if (relay->change != NULL)
@@ -196,7 +193,6 @@ static void on_request(struct call *call, const struct route_request *request)
         .streams = snapshot,
         .wait_ms = reads ? wait_ms_of(arena, request->query) : 0};
     struct relay *relay = call_state(call, sizeof *relay + request->path.size);
-    list_init(&relay->creation);
     relay->path = bytes_copy(relay->storage, request->path);
     relay->prefers_text = request_prefers(request, "text/plain");
     if (reads && take_own_read(agent, call, &message))
@@ -209,22 +205,6 @@ static void on_request(struct call *call, const struct route_request *request)
                !ttl_report_accept(agent, call, &message)) {
         message.writer = message.repeatable ? NULL : call;
         relay->request = agent_request_new(agent, &message, on_answer, call);
-        if (creates_session)
-            list_push(&agent->sync.creations, &relay->creation);
-        if (!creates_session || agent->sync.reset_ms == 0)
-            agent_request_start(relay->request);
-    }
-}
-
-void callers_end_reset(struct agent *agent)
-{
-    struct list held;
-    list_init(&held);
-    list_splice(&held, &agent->sync.creations);
-    agent->sync.reset_ms = 0;
-    while (!list_empty(&held)) {
-        struct relay *relay = container_of(held.next, struct relay, creation);
-        list_move(&agent->sync.creations, &relay->creation);
         agent_request_start(relay->request);
     }
 }

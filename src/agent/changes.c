@@ -5,10 +5,6 @@
  * is on disk. */
 #include "agent/internal.h"
 
-/* After a reset of the node, a caller's token must register its service again. The older the token,
- * the more likely it has been revoked. */
-#define RESET_WINDOW_MS 30000U
-
 enum action {
     CHANGE_REGISTER,
     CHANGE_DEREGISTER,
@@ -121,7 +117,6 @@ static void apply_registration(struct change *change, bool registered)
             registry_forget(agent, check);
     }
     registry_merge(agent, &change->batch, registered);
-    agent->sync.reset_until_ms = min_u64(agent->sync.reset_until_ms, agent_now() + RESET_WINDOW_MS);
 }
 
 /* Status 409: the catalog lacks the ID, so the member could not check the permission for it. */

@@ -22,23 +22,17 @@ struct sync {
     struct timer timer;
     struct timer tick;
     struct outage outage;
-    struct list reloads;     /* changes that wait until the catalog has the files' definitions */
-    bool compared;           /* since the last reload */
-    uint64_t reset_until_ms; /* before this time, the agent may register its node anew */
-    uint64_t reset_ms;       /* when the node was removed; UINT64_MAX: in progress; 0: it is back */
-    struct list creations;   /* relays of session/create; they are held while reset_ms is not 0 */
-    bool reset_due;          /* its token may not remove a stray */
-    char stray_name[CONSUL_NAME_MAX + 1]; /* of the last stray service that it tried to remove */
-    bool busy;                            /* a request or a save is in progress */
+    struct list reloads; /* changes that wait until the catalog has the files' definitions */
+    bool compared;       /* since the last reload */
+    bool busy;           /* a request or a save is in progress */
     bool callers_next;
     struct entry *entry; /* that the request concerns; or NULL */
     json_t *strays;      /* the node's contents, without what the registry has */
     uint64_t index;      /* of those contents */
     uint64_t restore_index;
     uint64_t compare_ms;
-    uint64_t save_ms;    /* a failed save is not repeated before this time */
-    uint64_t warning_ms; /* no refusal is logged before this time */
-    uint64_t stray_warning_ms;
+    uint64_t save_ms;        /* a failed save is not repeated before this time */
+    uint64_t warning_ms;     /* no refusal is logged before this time */
     char token_refusal[256]; /* the members' reason for the configured token; or empty */
 };
 
@@ -50,7 +44,6 @@ struct relay {
     struct change *change;
     struct transfer *transfer;
     struct ttl_report *report;
-    struct list creation; /* in sync.creations */
     bool prefers_text;
     struct bytes path; /* decoded, in `storage` */
     uint8_t storage[];
@@ -58,8 +51,6 @@ struct relay {
 
 extern const struct http_route agent_routes[];
 dns_forward_fn agent_forward_dns;
-/* The node's reset has ended. Sends the requests for sessions that have waited for that. */
-void callers_end_reset(struct agent *agent);
 void caller_respond(struct call *call, const struct answer *answer);
 /* Sends only the answer's header, for a body of this size. */
 void caller_respond_header(struct call *call, const struct answer *answer, uint64_t size);

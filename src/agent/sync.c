@@ -163,8 +163,6 @@ static void on_contents(void *owner, const struct answer *answer)
         }
         json_object_del(strays_of(agent, entry->kind), id);
     }
-    if (json_object_size(strays_of(agent, ENTRY_SERVICE)) == 0)
-        sync->reset_until_ms = 0;
 }
 
 static void compare(struct agent *agent)
@@ -359,82 +357,13 @@ static void report_from(struct agent *agent, struct arena *arena, struct entry *
         send_report(agent, arena, &step->of[i]);
 }
 
-static void warn_of_stray(struct agent *agent, const char *obstacle)
-{
-    struct sync *sync = &agent->sync;
-    sync->compare_ms = min_u64(sync->compare_ms, agent_now() + RETRY_MS);
-    if (agent_now() < sync->stray_warning_ms)
-        return;
-    sync->stray_warning_ms = agent_now() + WARNING_MS;
-    agent_log(
-        agent, LOG_WARN,
-        "cannot update the catalog: a service that this agent does not know stays; deregister "
-        "it with its own token, or run `synod upgrade finish`",
-        "reason",
-        "it needs write permission for _consul/service/%s; the node is not registered anew, "
-        "because %s",
-        sync->stray_name, obstacle);
-}
-
 /* If the entry's token has been revoked, the record becomes a stray for the agent's own token. */
 static void on_deregistered(void *owner, const struct answer *answer)
 {
     struct agent *agent = owner;
     struct entry *entry = agent->sync.entry;
-    if (entry == NULL && answer->status == 403 &&
-        bytes_begin(answer->message->query, bytes_text("service="))) {
-        agent->sync.reset_due = true;
-        sync_resume(agent);
-    } else if (succeeded(agent, answer) || answer->status == 403) {
+    if (succeeded(agent, answer) || answer->status == 403)
         registry_forget(agent, entry);
-    }
-}
-
-/* The next renewal registers the node again, which starts a comparison. */
-static void on_reset(void *owner, const struct answer *answer)
-{
-    struct agent *agent = owner;
-    struct sync *sync = &agent->sync;
-    sync_resume(agent);
-    json_decref(sync->strays);
-    sync->strays = NULL;
-    sync->compare_ms = agent_now() + RETRY_MS;
-    if (answer->status == 200) {
-        agent_log(agent, LOG_INFO, "registering the node anew, without its unknown services",
-                  "node", "%s", agent->node);
-        sync->compared = false;
-        sync->reset_until_ms = 0;
-        sync->reset_ms = agent_now();
-        list_each (at, &agent->entries)
-            entry_of(at)->postponed = true;
-        liveness_verify(agent);
-    } else {
-        warn_of_stray(agent,
-                      answer->status == 409 ? "the node has sessions" : "the member refused");
-        callers_end_reset(agent);
-    }
-}
-
-/* Before CONSUL_CLUSTER_VERSION_DISCOVERY, write permission for a node does not remove one of its
- * services, but it removes the node. */
-static bool reset_node(struct agent *agent)
-{
-    struct sync *sync = &agent->sync;
-    if (!sync->reset_due)
-        return false;
-    sync->reset_due = false;
-    bool allowed = agent_now() < sync->reset_until_ms;
-    if (!allowed || !list_empty(&sync->creations)) {
-        warn_of_stray(agent,
-                      allowed ? "a session is being created" : "the agent has other registrations");
-        return false;
-    }
-    sync->reset_ms = UINT64_MAX;
-    put(agent,
-        (struct message){.path = bytes_text("/v1/synod/deregister"),
-                         .query = bytes_text("node-without-sessions")},
-        on_reset);
-    return true;
 }
 
 static void deregister(struct agent *agent, struct arena *arena, enum entry_kind kind,
@@ -508,10 +437,6 @@ static bool remove_stray(struct agent *agent, struct arena *arena, enum entry_ki
     while (json_object_size(strays) > 0) {
         const char *id =
             arena_string(arena, bytes_text(json_object_iter_key(json_object_iter(strays))));
-        const json_t *name = json_object_get(json_object_get(strays, id), "Name");
-        if (kind == ENTRY_SERVICE && !agent->sync.reset_due)
-            snprintf(agent->sync.stray_name, sizeof agent->sync.stray_name, "%s",
-                     json_is_string(name) ? json_string_value(name) : "NAME");
         bool stays = awaits_checks(
             agent, json_bytes(json_object_get(json_object_get(strays, id), "ServiceID")));
         json_object_del(strays, id);
@@ -536,7 +461,7 @@ static bool start_repair(struct agent *agent)
     arena_init(&arena, agent->mem);
     bool started = repair_entry(agent, &arena, STAGE_NODE_CHECKS) ||
                    repair_entry(agent, &arena, STAGE_SERVICES) ||
-                   remove_stray(agent, &arena, ENTRY_SERVICE) || reset_node(agent) ||
+                   remove_stray(agent, &arena, ENTRY_SERVICE) ||
                    repair_entry(agent, &arena, STAGE_SERVICE_CHECKS) ||
                    remove_stray(agent, &arena, ENTRY_CHECK);
     arena_release(&arena);
@@ -626,10 +551,6 @@ static void tick(struct timer *timer)
     timer_set(agent->probes.timers, timer, TICK_MS);
     sync_wake(agent);
     ttl_reports_tick(agent);
-    uint64_t reset_ms = agent->sync.reset_ms;
-    if (reset_ms != 0 && (agent->liveness.acknowledged_ms > reset_ms ||
-                          (reset_ms != UINT64_MAX && liveness_fenced(agent))))
-        callers_end_reset(agent);
     if (!outage_acts_alone(agent))
         return;
     list_each (at, &agent->entries) {
@@ -643,14 +564,9 @@ static void tick(struct timer *timer)
 
 void sync_open(struct agent *agent)
 {
-    agent->sync.reset_until_ms = UINT64_MAX;
-    list_each (at, &agent->entries) {
+    list_each (at, &agent->entries)
         entry_restart_ttl(entry_of(at));
-        if (!entry_of(at)->from_file)
-            agent->sync.reset_until_ms = 0;
-    }
     list_init(&agent->sync.outage.grants);
-    list_init(&agent->sync.creations);
     list_init(&agent->sync.reloads);
     timer_init(&agent->sync.tick, tick);
     timer_set(agent->probes.timers, &agent->sync.tick, TICK_MS);

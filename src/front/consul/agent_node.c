@@ -168,7 +168,6 @@ static bool owns_node(struct query *query)
 {
     struct authority authority = query_authority(query);
     return query->agent_node.size > 0 &&
-           query_has_version(query, CONSUL_CLUSTER_VERSION_DISCOVERY) &&
            consul_authorize(&authority, &query->call->who, CONSUL_RESOURCE_NODE, query->agent_node,
                             PERMISSION_WRITE) == REFUSAL_NONE;
 }
@@ -188,30 +187,13 @@ void agent_node_report(struct query *query, struct decoder *body)
                      &command, respond_empty);
 }
 
-/* Removing the node would end its sessions. */
-static void remove_without_sessions(struct call *call)
-{
-    struct query *query = call->state;
-    struct consul_session session;
-    if (!agent_query_is_fresh(query) || !agent_may_write_node(query, query->agent_node))
-        return;
-    struct consul_cursor sessions = consul_sessions(query_machine(query), query->agent_node);
-    if (consul_sessions_next(&sessions, &session))
-        (void)query_fail(query, ERROR_409, "The node has sessions, so it is not registered anew");
-    else
-        query_submit(query, COMMAND_CONSUL_DEREGISTER,
-                     &(struct consul_command){.node_name = query->agent_node}, respond_empty);
-}
-
 void agent_node_deregister(struct query *query, struct decoder *body)
 {
     struct consul_command command = {.node_name = query->agent_node};
     (void)body;
     (void)query_value(query, "service", &command.service_id);
     (void)query_value(query, "check", &command.id);
-    if (query_has(query, "node-without-sessions"))
-        call_when_fresh(query->call, remove_without_sessions);
-    else if (command.service_id.size == 0 && command.id.size == 0)
+    if (command.service_id.size == 0 && command.id.size == 0)
         (void)query_fail(query, ERROR_400, "Missing service or check ID");
     else if (owns_node(query))
         query_submit(query, COMMAND_CONSUL_EVICT, &command, respond_empty);
@@ -294,7 +276,6 @@ static struct dns_options dns_options_of(struct query *query)
 
 void agent_node_dns(struct query *query, struct decoder *body)
 {
-    static const struct http_header confirmed[] = {{DNS_PASSING_HEADER, "true"}, {0}};
     if (!consul_dns_serves(query->api->dns)) {
         call_fault(query->call, FAULT_NO_LEADER); /* unlike SERVFAIL, it moves the agent on */
         return;
@@ -303,6 +284,5 @@ void agent_node_dns(struct query *query, struct decoder *body)
     struct bytes response = consul_dns_answer(query->api->dns, body->body, query_has(query, "tcp"),
                                               query->call->who.name, &options);
     http_respond(query->call,
-                 &(struct http_response){200, "application/dns-message",
-                                         options.only_passing ? confirmed : NULL, response});
+                 &(struct http_response){200, "application/dns-message", NULL, response});
 }

@@ -145,11 +145,6 @@ static inline struct machine *query_machine(const struct query *query)
     return front_machine(query->call->front);
 }
 
-static inline bool query_has_version(const struct query *query, uint16_t cluster_version)
-{
-    return machine_era(query_machine(query))->cluster_version >= cluster_version;
-}
-
 /* It is reset when the handler returns. */
 static inline struct arena *query_arena(const struct query *query)
 {

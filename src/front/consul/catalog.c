@@ -167,8 +167,7 @@ static bool decode_manual_check(struct decoder *d, json_t *object, struct bytes 
                                    .output = decode_output(d, object),
                                    .status = CONSUL_CRITICAL};
     check->id = check->id.size > 0 ? check->id : check->name;
-    if (query_has_version(d->query, CONSUL_CLUSTER_VERSION_DISCOVERY))
-        check->declaration = decode_declaration(d, object);
+    check->declaration = decode_declaration(d, object);
     if (!decode_done(d) || !decode_scope(d, object))
         return false;
     if (own_node.size > 0 && !consul_same_name(own_node, node))

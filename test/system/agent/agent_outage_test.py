@@ -6,7 +6,6 @@ import pathlib
 import signal
 import sys
 import threading
-import time
 import types
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -227,57 +226,6 @@ def cut_off(run, check):
     wait_until("no change without the node name", lambda: agent.http.put("agent/maintenance?enable=false").status == 500, 15)
 
 
-def haunted(run, name, intercept):
-    """Returns an agent that has not started, and whose token may not remove the service on its node, as before cluster version 10."""
-    def as_before(path, forward):
-        return intercept(path, (lambda: (403, b"Permission denied")) if "deregister?service" in path else forward)
-    made = members(run, name, plain=True)
-    tokens = secure(run, made, node=[("readwrite", "_consul/node/host"), ("read", "_consul/service/")])
-    agent = Agent(proxied(made, as_before), "host", "--token-file", f"{made.folder}/node").start()
-    agent.http.token = tokens["root"]
-    agent.register("ghost")
-    agent.stop()
-    (agent.home / "registrations.json").unlink()
-    return agent, made.members[0].http
-
-
-def session_during_reset(run, check):
-    resetting = threading.Event()
-
-    def intercept(path, forward):
-        if "node-without-sessions" not in path:
-            return forward()
-        reply = forward()
-        resetting.set()
-        time.sleep(0.5)
-        return reply
-    agent, root = haunted(run, "during", intercept)
-    agent.spawn()
-    check("the reset starts", resetting.wait(30), agent.log)
-    check.equal("a session waits for the node", (agent.http.put("session/create").status, len(root.get("session/list").json())), (200, 1))
-
-
-def session_before_reset(run, check):
-    creating, resets = threading.Event(), []
-
-    def intercept(path, forward):
-        if "session/create" in path:
-            creating.set()
-            time.sleep(2)
-        elif "deregister?service" in path:
-            creating.wait(20)
-        elif "node-without-sessions" in path:
-            resets.append(path)
-        return forward()
-    agent, root = haunted(run, "before", intercept)
-    session = agent.start().http.put("session/create").json()["ID"]
-    check.equal("no reset starts while a session is being created", resets, [])
-    agent.register("web")
-    wait_until("the agent gives up the reset, and says so", lambda: "has other registrations" in agent.log.read_text(), 60)
-    root.put(f"session/destroy/{session}")
-    check.equal("the services stay", sorted(services(root)), ["ghost", "web"])
-
-
 def files(run, check):
     made = members(run, "files")
     direct, config = made.members[0].http, pathlib.Path(made.folder, "db.json")
@@ -311,7 +259,7 @@ def files(run, check):
 def test(run):
     check = cluster.Checks()
     parts = [alone, with_tokens, enabled_meanwhile, locked_out, ghosts, files,
-             wrong_token, cut_off, session_during_reset, session_before_reset]
+             wrong_token, cut_off]
     cluster.side_by_side([lambda part=part: part(run, check) for part in parts], 600)
     check.finish()
 

@@ -218,14 +218,6 @@ static void only_the_right_password_proves_who_one_is(void **state)
     guarded_close(&g);
 }
 
-static void finish_upgrade(struct rig *rig)
-{
-    fake_replica_apply(rig->replica,
-                       &(struct command){.kind = COMMAND_CLUSTER_VERSION,
-                                         .cluster_version = {CLUSTER_VERSION_LATEST}});
-    assert_int_equal(machine_era(rig->replica->machine)->cluster_version, CLUSTER_VERSION_LATEST);
-}
-
 /* What a copy of a member's disk allows: a token with any claims, under a key from that time. */
 static char *token_from_copy(struct bytes key, const char *name, uint64_t revision)
 {
@@ -244,9 +236,6 @@ static void a_copy_of_the_state_gives_no_token_for_a_new_password(void **state)
     struct guarded g = guarded_open(0);
     const struct users *users = machine_stored_users(g.rig->replica->machine);
     uint8_t keys[2][TOKEN_SECRET_SIZE];
-    assert_fine(put_as(g.rig, g.root, "a", 0, false));
-    finish_upgrade(g.rig);
-    assert_fine(put_as(g.rig, g.root, "a", 0, false)); /* a login in use outlives the upgrade */
     struct bytes hash = users_find(users, bytes_text("u1"))->password;
     struct bytes key = token_key(users->secret, hash, keys[0]);
     char *tokens[] = {
@@ -280,7 +269,6 @@ static void a_token_for_a_new_password_waits_at_a_lagging_member(void **state)
                                                .value = bytes_text("another hash"))};
     Etcdserverpb__RangeRequest read = ETCDSERVERPB__RANGE_REQUEST__INIT;
     uint8_t key[TOKEN_SECRET_SIZE];
-    finish_upgrade(g.rig);
     char *token = token_from_copy(token_key(users->secret, bytes_text("another hash"), key), "u1",
                                   users->revision + 1);
     read.key = rig_data("a");

@@ -27,8 +27,6 @@ bool consul_dns_serves(const struct consul_dns *dns);
  * `user` stands for --consul-default-user. */
 struct bytes consul_dns_answer(struct consul_dns *dns, struct bytes packet, bool over_tcp,
                                struct bytes user, const struct dns_options *options);
-/* A member confirms ?passing with this header, which agents of release 0.7 require. */
-#define DNS_PASSING_HEADER "X-Synod-Only-Passing"
 
 /* A query that waits for its response. */
 struct dns_pending {

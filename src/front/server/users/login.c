@@ -76,12 +76,6 @@ static bool uses_jwt(const struct front *front)
     return front->config.jwt != NULL && !front_in_setup(front);
 }
 
-static bool has_user_keys(const struct front *front)
-{
-    return !front_in_setup(front) &&
-           machine_era(front_machine(front))->cluster_version >= CLUSTER_VERSION_TOKEN_KEYS;
-}
-
 /* Empty if the user cannot log in with a password. */
 static struct bytes key_of(const struct front *front, struct bytes name,
                            uint8_t space[TOKEN_SECRET_SIZE])
@@ -92,7 +86,7 @@ static struct bytes key_of(const struct front *front, struct bytes name,
                : BYTES_EMPTY;
 }
 
-/* The user's key is tried at every cluster version, because the issuer may be ahead. */
+/* During the setup, the user's key is tried too, because the issuer may be ahead. */
 static bool simple_token_read(struct front *front, struct bytes token,
                               struct token_claims *ret_claims)
 {
@@ -101,7 +95,7 @@ static bool simple_token_read(struct front *front, struct bytes token,
     if (!token_peek(token, buffer, ret_claims))
         return false;
     if (!token_verify(key_of(front, ret_claims->who.name, space), token, buffer, ret_claims))
-        return !has_user_keys(front) && token_verify(secret_of(front), token, buffer, ret_claims);
+        return front_in_setup(front) && token_verify(secret_of(front), token, buffer, ret_claims);
     /* Otherwise a token that claims a later revision would outlive the password that it proves. */
     ret_claims->who.revision = min_u64(ret_claims->who.revision, front_users(front)->revision);
     return true;
@@ -185,7 +179,7 @@ bool login_issue(struct front *front, const struct principal *who, struct buffer
     if (uses_jwt(front))
         return jwt_sign(front->config.jwt, who, claims.issued_s, text);
     uint8_t space[TOKEN_SECRET_SIZE];
-    token_sign(has_user_keys(front) ? key_of(front, who->name, space) : secret_of(front), &claims,
+    token_sign(front_in_setup(front) ? secret_of(front) : key_of(front, who->name, space), &claims,
                text);
     return true;
 }

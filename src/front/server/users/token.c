@@ -1,6 +1,6 @@
 /* Signs and verifies simple tokens (token.h). A simple token is the
  * base64url encoding of: the time of issue (u64), the auth revision (u64), the user name, and the
- * HMAC-SHA256 of these under the user's key, or before cluster version 10 the cluster's secret. */
+ * HMAC-SHA256 of these under the user's key, or during the setup under root's hash. */
 #include "front/server/users/token.h"
 
 #include "net/base64.h"

@@ -2,8 +2,8 @@
  * password.
  *
  * A simple token is signed with a secret in the replicated state. So every member accepts it, and
- * none has to store it. From cluster version 10, the key also depends on the user's password hash,
- * so a copy of the state cannot sign tokens once the password has changed. */
+ * none has to store it. The key also depends on the user's password hash, so a copy
+ * of the state cannot sign tokens once the password has changed. */
 #ifndef SYNOD_FRONT_SERVER_USERS_TOKEN_H
 #define SYNOD_FRONT_SERVER_USERS_TOKEN_H
 
@@ -12,7 +12,6 @@
 struct jwt;
 
 #define TOKEN_SECRET_SIZE 32
-#define CLUSTER_VERSION_TOKEN_KEYS 10
 
 struct token_claims {
     struct principal who; /* borrows from the scratch buffer */
