@@ -179,7 +179,7 @@ def checks(run, check):
 def backup(run, check, target, ours):
     ours.create("/held", ephemeral=True)
     wanted = dump(ours, "/top")
-    tool(run, run.binary, "snapshot", "save", "tree.db", "--endpoints", target.member.endpoint)
+    tool(run, run.binary, "snapshot", "save", "tree.db", "--endpoints", f"unix://{target.member.data}/synod.sock")
     said, nodes = tool(run, run.binary, "snapshot", "verify", "tree.db"), len(wanted) + len(dump(ours, "/zookeeper")) + 1
     check("verify counts the root and what lasts below it", f", {nodes} znodes" in said, f"{nodes}: {said}")
     ours.create("/lost")
