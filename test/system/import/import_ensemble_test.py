@@ -113,6 +113,10 @@ def started_by_hand(run):
     cluster.wait_until("the open port is reported",
                        lambda: '"etcd_port":2' in cluster.http_get(f"http://{servers[0].endpoint}/status.json", 60)[1])
     imports(run, "another member's open etcd port stops an import through the socket", 1, "--accept=authentication", *words)
+    servers[0].kill()
+    servers[0].settings.append("skipACL=yes")
+    servers[0].start()
+    imports(run, "and so does skipACL", 1, "--accept=acl_skipped", *words, "--accept=authentication")
 
 
 def test(run):
