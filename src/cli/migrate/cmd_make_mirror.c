@@ -10,6 +10,13 @@ static const struct option flags[] = {
     {"no-dest-prefix", OPTION_BOOL, .help = "remove --prefix from keys at the destination"},
     {"rev", OPTION_NUMBER, .maximum = INT64_MAX, .hint = "REVISION",
      .help = "skip the initial copy and mirror changes from this revision"},
+    {"prune", OPTION_BOOL,
+     .help = "at the start, delete the keys under the destination's prefix that the source lacks"},
+    {"all-keys", OPTION_BOOL, .help = "allow --prune although the destination's prefix is empty"},
+    {"keep-extra", OPTION_BOOL,
+     .help = "keep such keys, although the source may have deleted them since an earlier run"},
+    {"copy-leased", OPTION_BOOL,
+     .help = "also copy keys that have a lease, as keys that never expire; never those of locks"},
     {"dest-cacert", OPTION_STRING, .group = "Destination", .hint = "FILE",
      .help = "like --cacert, for the destination"},
     {"dest-cert", OPTION_STRING, .hint = "FILE", .help = "like --cert, for the destination"},
@@ -27,8 +34,9 @@ static const struct options_spec spec = {
     .arguments = "DESTINATION[,...]",
     .description =
         "The source is --endpoints. Either cluster may be etcd. Changes are applied in order,\n"
-        "and those of one revision atomically (up to 128 keys or 1 MiB). Revisions, leases and\n"
-        "users are not copied. Keys that exist only at the destination are kept.\n"
+        "and those of one revision atomically (up to 128 keys or 1 MiB). Revisions, users and\n"
+        "keys with a lease are not copied. A key that has a lease at the destination is never\n"
+        "changed. Other keys that only the destination has need --prune or --keep-extra.\n"
         "Runs until Ctrl-C or until a write fails, and then prints the --rev to resume from.\n"
         "Once it has started, it waits for a source that becomes unreachable. It stops if either\n"
         "side was restored or replaced, or if the source has not reached "

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""`synod make-mirror` from a real etcd: late writes, a replaced or full destination, a compacted source, and large revisions."""
+"""`synod make-mirror` from a real etcd: leased keys, restarts, late writes, a replaced or full destination, a compacted source, and
+large revisions."""
 import contextlib
 import os
 import re
@@ -25,11 +26,12 @@ class Mirror:
         self.old, self.new = self.source.members[0].api, self.copy.members[0].api
         put(self.old, b"k", b"first")
 
-    def start(self, *flags, to=None, login=production.APP.login):
+    def start(self, *flags, to=None, login=production.APP.login, follows=True):
         access = [f"--dest-cacert={self.copy.profile.ca}", f"--dest-user={login}"] if self.copy.profile else []
         running = Command(self.run, f"mirror-{next(shards.names)}", "make-mirror", to or self.copy.members[0].client_url,
                           "--endpoints", shards.endpoints(self.source), "--timeout=60s", *access, *flags)
-        running.says("following")
+        if follows:
+            running.says("following")
         return running
 
     def arrives(self):
@@ -83,22 +85,111 @@ def write_only(run, check):
     mirror = Mirror(run)
     for words in ("user add blind:secret", "role add blind", "role grant blind write k --prefix", "user grant blind blind"):
         mirror.copy.as_root(*words.split())
-    running = mirror.start(login="blind:secret")
-    put(mirror.old, b"k", b"second")
-    mirror.arrives()
-    check("a user that may only write can mirror", running.process.poll() is None, running.output())
+    for flags in (), ("--rev=2",):
+        running = mirror.start(*flags, login="blind:secret", follows=False)
+        running.ends(check, "a user that may only write cannot see leases, so it is refused", 1, "permission denied")
+    check.equal("and has written nothing", get(mirror.new, b"k"), None)
+
+
+def contents(one, prefix=b""):
+    return {kv.key: (kv.value, kv.lease) for kv in one.Range(api.RangeRequest(**shards.span(prefix)), timeout=60).kvs}
+
+
+def drain(mirror):
+    """Waits until the mirror has handled all earlier changes."""
+    mark = b"%d" % next(shards.names)
+    put(mirror.old, b"k", mark)
+    cluster.wait_until("the mirror to catch up", lambda: get(mirror.new, b"k") == mark)
+
+
+def leased_at_source(run, check):
+    mirror = Mirror(run)
+    lease = shards.grant(mirror.old)
+    put(mirror.old, b"lock/%x" % lease, lease=lease)
+    put(mirror.old, b"leader", lease=lease)
+    put(mirror.old, b"plain at first")
+    running = mirror.start()
+    put(mirror.old, b"later", lease=lease)
+    put(mirror.old, b"plain at first", lease=lease)
+    drain(mirror)
+    check.equal("no leased key is left without its lease", list(contents(mirror.new)), [b"k"])
+    check("the mirror says so", "--copy-leased" in running.output(), running.output())
+    stop(running)
+    mirror.start("--copy-leased")
+    check.equal("--copy-leased takes all but the lock's", list(contents(mirror.new)), [b"k", b"later", b"leader", b"plain at first"])
+
+
+def leased_at_destination(run, check):
+    for keys in 1, 100:  # a large transaction has no room for two guards for each key
+        mirror = Mirror(run)
+        lease = shards.grant(mirror.new)
+        shards.fill(mirror.old, b"many/", keys)
+        running = mirror.start()
+        put(mirror.new, b"many/000000", b"held", lease)
+        drain(mirror)  # the leased key is now older than the mirror's last write
+        delete(mirror.old, b"many/")
+        drain(mirror)
+        held = {b"many/000000": (b"held", lease)}
+        check.equal(f"of {keys} deleted keys, the leased one stays", contents(mirror.new, b"many/"), held)
+        shards.fill(mirror.old, b"many/", keys)
+        running.ends(check, "a write to it stops the mirror", 1, '"many/000000" has a lease')
+        mirror.start("--prune", "--all-keys", follows=False).ends(check, "and a new run", 1, '"many/000000" has a lease')
+        check.equal("it is untouched", contents(mirror.new, b"many/"), held)
+        mirror.new.LeaseRevoke(api.LeaseRevokeRequest(ID=lease), timeout=60)
+        mirror.start(stop(running))
+        mirror.arrives()
+
+
+def copy_back(run, check):
+    """The recipe of backup.md. The source stands for the restored snapshot."""
+    recipe = "synod make-mirror 10.0.0.1:2379 --endpoints 10.0.0.4:2379 --prefix app/ --dest-prefix recovered/app/"
+    mirror = Mirror(run)
+    for one in mirror.old, mirror.new:
+        one.LeaseGrant(api.LeaseGrantRequest(ID=10, TTL=3600), timeout=60)
+        put(one, b"app/lock/a", lease=10)
+    put(mirror.old, b"app/deleted", b"good")
+    put(mirror.old, b"app/changed", b"old")
+    put(mirror.new, b"app/changed", b"newer")
+    live = contents(mirror.new)
+    stop(mirror.start(*recipe.split()[5:]))
+    check.equal("the old values arrive beside the live keys", contents(mirror.new),
+                {**live, b"recovered/app/changed": (b"old", 0), b"recovered/app/deleted": (b"good", 0)})
+    mirror.copy.as_root("del", "--prefix", "recovered/")
+    check.equal("and can be deleted again", contents(mirror.new), live)
+
+
+def restarted(run, check):
+    mirror, flags = Mirror(run), ("--prefix=k", "--dest-prefix=copy/k")
+    put(mirror.old, b"k/leaver")
+    put(mirror.new, b"own")
+    stop(mirror.start(*flags))
+    stop(mirror.start(*flags))  # nothing was deleted, so the same command works again
+    delete(mirror.old, b"k/leaver")
+    put(mirror.old, b"k/joiner")
+    mirror.start(*flags, follows=False).ends(check, "a restart after a deletion is refused", 1, '"copy/k/leaver"')
+    check.equal("before it writes", list(contents(mirror.new)), [b"copy/k", b"copy/k/leaver", b"own"])
+    stop(mirror.start(*flags, "--keep-extra"))
+    check.equal("--keep-extra keeps the key", list(contents(mirror.new)), [b"copy/k", b"copy/k/joiner", b"copy/k/leaver", b"own"])
+    put(mirror.new, b"copy/k/held", lease=shards.grant(mirror.new))
+    stop(mirror.start(*flags, "--prune"))
+    pruned = [b"copy/k", b"copy/k/held", b"copy/k/joiner", b"own"]
+    check.equal("--prune deletes it, but no leased key, and none outside the prefix", list(contents(mirror.new)), pruned)
+    mirror.start("--prune", follows=False).ends(check, "an empty prefix needs --all-keys", 2, "--all-keys")
+    delete(mirror.old, b"")
+    mirror.start(*flags, "--prune", follows=False).ends(check, "an erased source is refused", 1, "nothing was deleted")
+    check.equal("and the copy stays", list(contents(mirror.new)), pruned)
 
 
 def compacted(run, check):
     mirror = Mirror(run)
+    put(mirror.old, b"stays")
     resume = stop(mirror.start())
     delete(mirror.old, b"k")
     mirror.old.Compact(api.CompactionRequest(revision=put(mirror.old, b"other")), timeout=60)
     running = mirror.start(resume)
     running.ends(check, "a mirror that has missed changes says how to begin again", 1, "without --rev")
     check("and offers no revision to resume from", "resume with" not in running.output(), running.output())
-    delete(mirror.new, b"")
-    mirror.start()
+    mirror.start("--prune", "--all-keys")
     mirror.arrives()
 
 
@@ -138,7 +229,7 @@ def full_quota(run, check):
 
 def large(run, check):
     mirror = Mirror(run)
-    running, lease = mirror.start(), shards.grant(mirror.old)
+    running, lease = mirror.start("--copy-leased"), shards.grant(mirror.old)
     shards.fill(mirror.old, b"leased/", 1000, [lease])
     put(mirror.old, b"large", run.random.randbytes(1_570_000))
     for key, value in (b"value/", 12_000), (run.random.randbytes(8000), 0):
@@ -149,7 +240,8 @@ def large(run, check):
     check("large values, keys and revisions arrive", running.process.poll() is None, running.output())
 
 
-PARTS = {part.__name__: part for part in (late_write, other_writers, write_only, compacted, replaced_destination, full_quota, large)}
+PARTS = {part.__name__: part for part in (leased_at_source, leased_at_destination, copy_back, restarted, late_write, other_writers,
+                                          write_only, compacted, replaced_destination, full_quota, large)}
 
 if __name__ == "__main__":
     parser = shards.parser(__doc__, PARTS)
