@@ -98,6 +98,10 @@ void relays_sweep(struct proxy *proxy);
 /* messages.c */
 /* Does the encoded TxnRequest contain only ranges? */
 bool txn_request_reads_only(struct bytes message);
+/* The ID in an encoded LeaseKeepAliveRequest; 0 if it has none. */
+int64_t lease_of_renewal(struct bytes message);
+/* The same for the bytes of a LeaseGrantResponse, which begin with gRPC's frame header. */
+int64_t lease_of_grant(struct bytes response);
 /* Answers with the encoded MemberListResponse, in which the proxy replaces all client URLs. */
 void member_list_forward(struct call *call, struct bytes message);
 

@@ -1,5 +1,4 @@
-/* The two messages that the proxy parses: TxnRequest and MemberListResponse. It forwards all others
- * as bytes. */
+/* The few messages that the proxy parses. It forwards all others as bytes. */
 #include "proxy/internal.h"
 
 #include "front/grpc/encoding.h"
@@ -10,6 +9,8 @@ enum {
     TXN_SUCCESS = 2,
     TXN_FAILURE = 3,
     OPERATION_RANGE = 1,
+    RENEWAL_ID = 1,
+    GRANT_ID = 2,
 };
 
 bool txn_request_reads_only(struct bytes message)
@@ -29,6 +30,29 @@ bool txn_request_reads_only(struct bytes message)
             return false;
     }
     return !txn.failed;
+}
+
+static int64_t number_in(struct bytes message, uint64_t field_number)
+{
+    struct reader reader = reader_of(message);
+    struct wire_field field;
+    while (field_next(&reader, &field)) {
+        if (field.number == field_number)
+            return (int64_t)field.value;
+    }
+    return 0;
+}
+
+int64_t lease_of_renewal(struct bytes message)
+{
+    return number_in(message, RENEWAL_ID);
+}
+
+int64_t lease_of_grant(struct bytes response)
+{
+    if (response.size <= FRAMING_HEADER_SIZE)
+        return 0;
+    return number_in(bytes_from(response, FRAMING_HEADER_SIZE), GRANT_ID);
 }
 
 /* Clients with automatic endpoint synchronization would otherwise bypass the proxy. */

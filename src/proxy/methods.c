@@ -30,12 +30,18 @@ static void refuse(struct call *call, struct bytes message)
     call_fail_text(call, GRPC_UNIMPLEMENTED, text);
 }
 
+static void relay_renewal(struct call *call, struct bytes message)
+{
+    route_note_lease(&proxy_of(call->front)->route, lease_of_renewal(message));
+    relay_message(call, message);
+}
+
 static void add_method(struct front *front, const struct grpc_service *service,
                        const struct method *row)
 {
     const struct rpc_traits *traits = grpc_traits(service, row);
     enum forwarding forwarding = forwarding_of(proxy_of(front), traits);
-    const struct method relayed = {
+    struct method relayed = {
         .name = row->name,
         .route = row->route,
         .old_route = row->old_route,
@@ -48,6 +54,8 @@ static void add_method(struct front *front, const struct grpc_service *service,
         .woken = relay_woken,
         .over = relay_over,
     };
+    if (strcmp(traits->path, "/etcdserverpb.Lease/LeaseKeepAlive") == 0)
+        relayed.message = relay_renewal;
     const struct method *method =
         grpc_add_method(front, &(struct grpc_service){.type = service->type}, &relayed);
     struct forwarded_method *entry = &proxy_of(front)->methods[method->number];

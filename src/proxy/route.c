@@ -12,6 +12,7 @@
 #define RETRY_MS 50
 #define RETIRED_MS 5000
 #define RESPONSE_BYTES_MAX ((size_t)64 * 1024)
+#define ETCD_LEASES_BYTES_MAX ((size_t)256 * 1024) /* further ones wait for their next renewal */
 
 struct upstream *route_upstream(const struct route *route)
 {
@@ -22,6 +23,12 @@ uint64_t route_ask(struct route *route)
 {
     route->proxy->changed = true;
     return route->rounds_wanted = route->rounds_begun + 1;
+}
+
+void route_note_lease(struct route *route, int64_t lease)
+{
+    if (route->etcd != NULL && route->etcd_leases.size + sizeof lease <= ETCD_LEASES_BYTES_MAX)
+        buffer_append(&route->etcd_leases, bytes_of(&lease, sizeof lease));
 }
 
 void route_hurry(struct route *route)
@@ -260,6 +267,9 @@ static void on_end(struct grpc_call *call, const struct grpc_status *status)
                       (status->code == GRPC_OK || status->code == GRPC_UNIMPLEMENTED);
     if (!route->answered)
         route->retry_ms = proxy_now(route->proxy) + RETRY_MS;
+    else if (route->reported_bytes > 0)
+        buffer_consume(&route->etcd_leases, route->reported_bytes);
+    route->reported_bytes = 0;
 }
 
 static void begin_round(struct route *route, struct grpc_connection *lane)
@@ -273,6 +283,9 @@ static void begin_round(struct route *route, struct grpc_connection *lane)
         request.proof =
             (ProtobufCBinaryData){route->activation.proof_size, route->activation.proof};
     }
+    route->reported_bytes = route->etcd_leases.size;
+    request.etcd_leases = (void *)route->etcd_leases.data;
+    request.n_etcd_leases = route->etcd_leases.size / sizeof *request.etcd_leases;
     buffer_clear(&route->response);
     grpc_call_begin(&route->call);
     route->begun_ms = proxy_now(route->proxy);
@@ -328,6 +341,7 @@ void route_open(struct route *route, struct proxy *proxy)
     list_init(&route->retired);
     list_init(&route->sources);
     buffer_init(&route->response, proxy->mem, RESPONSE_BYTES_MAX);
+    buffer_init(&route->etcd_leases, proxy->mem, ETCD_LEASES_BYTES_MAX);
     grpc_call_init(&route->call);
     route->call.owner = route;
     route->call.on_message = on_message;
@@ -343,6 +357,7 @@ void route_close(struct route *route)
 {
     grpc_call_release(&route->call);
     buffer_release(&route->response);
+    buffer_release(&route->etcd_leases);
     sources_close(&route->sources);
     target_close(&route->target);
     list_each (at, &route->retired)

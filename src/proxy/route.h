@@ -41,6 +41,11 @@ struct route {
         uint8_t proof[ROUTE_PROOF_MAX];
     } activation;
 
+    /* The leases that were granted or renewed at etcd, which the next round reports to `cluster`.
+     * The import refuses to switch while any other lease is renewed there. */
+    struct buffer etcd_leases; /* int64_t */
+    size_t reported_bytes;     /* of those, in the last round */
+
     struct grpc_call call;
     struct buffer response;
     bool answered;   /* `response` is that of a call that has succeeded, and is not yet handled */
@@ -63,6 +68,8 @@ void route_maintain(struct route *route);
 struct upstream *route_upstream(const struct route *route);
 /* Requests a round that begins after now. Returns the value that `rounds_done` will then reach. */
 uint64_t route_ask(struct route *route);
+/* A grant or renewal is forwarded. Does nothing unless it goes to etcd. */
+void route_note_lease(struct route *route, int64_t lease);
 /* A write was refused because a move is about to finish. Makes rounds frequent for a while. */
 void route_hurry(struct route *route);
 /* Must calls wait, because the owner of the prefix is not known? */

@@ -95,6 +95,8 @@ static void on_renewed(struct request *request, enum status status, const struct
     struct renewal *renewal = container_of(request, struct renewal, request);
     if (status == STATUS_OK)
         renewal->ttl = LEASE_RESULT(result)->ttl;
+    if (renewal->ttl > 0)
+        lease_uses_note(renewal->call, renewal->id, true);
     if (status == STATUS_OK && renewal->call->stream.scoped) {
         request_init(request, on_scope_read);
         replica_read(renewal->call->front->replica, request);

@@ -11,6 +11,7 @@ static void on_granted(struct call *call, const struct result *result)
     Etcdserverpb__LeaseGrantResponse reply = ETCDSERVERPB__LEASE_GRANT_RESPONSE__INIT;
     reply.id = LEASE_RESULT(result)->id;
     reply.ttl = LEASE_RESULT(result)->ttl;
+    lease_uses_note(call, reply.id, false);
     reply_now(call, &reply.base);
 }
 

@@ -3,12 +3,21 @@
 
 #define OBSERVE_MS 10000U
 
+struct direct_clients *direct_clients_of(struct front *front)
+{
+    if (front->direct == NULL) {
+        front->direct = mem_zero(front->mem, sizeof *front->direct);
+        list_init(&front->direct->leases.all);
+    }
+    return front->direct;
+}
+
 void direct_observe(struct front *front, struct bytes prefix)
 {
-    if (front->direct == NULL)
-        front->direct = mem_zero(front->mem, sizeof *front->direct);
-    *front->direct = (struct direct_clients){.until_ms = uv_now(front->loop) + OBSERVE_MS};
-    front->direct->prefix_size = bytes_copy(front->direct->prefix, prefix).size;
+    struct direct_clients *direct = direct_clients_of(front);
+    direct->until_ms = uv_now(front->loop) + OBSERVE_MS;
+    direct->count = 0;
+    direct->prefix_size = bytes_copy(direct->prefix, prefix).size;
     front->fence_digest++; /* so that open watches ask the fence again */
 }
 
@@ -34,6 +43,8 @@ void direct_note_range(const struct call *call, const struct key_range *range)
 void direct_note_command(const struct call *call, const struct command *command)
 {
     struct command storage;
+    if (uv_now(call->front->loop) >= call->front->direct->until_ms)
+        return;
     const struct command *op = command_operation(command, &storage);
     if (op == NULL)
         return;
@@ -51,6 +62,8 @@ void direct_note_command(const struct call *call, const struct command *command)
 
 void direct_free(struct front *front)
 {
-    if (front->direct != NULL)
-        mem_free(front->mem, front->direct, sizeof *front->direct);
+    if (front->direct == NULL)
+        return;
+    lease_uses_release(front, &front->direct->leases);
+    mem_free(front->mem, front->direct, sizeof *front->direct);
 }

@@ -3,6 +3,7 @@
 #ifndef SYNOD_FRONT_SERVER_DIRECT_H
 #define SYNOD_FRONT_SERVER_DIRECT_H
 
+#include "front/server/lease_uses.h"
 #include "front/server/load.h"
 #include "machine/service.h"
 
@@ -12,6 +13,7 @@ struct call;
 struct front;
 
 struct direct_clients {
+    struct lease_uses leases; /* at all times, and for all prefixes */
     uint64_t until_ms;
     size_t prefix_size;
     uint8_t prefix[FENCE_PREFIX_MAX];
@@ -22,6 +24,8 @@ struct direct_clients {
     } clients[DIRECT_CLIENTS_MAX];
 };
 
+/* Sets front->direct if it is not set yet. */
+struct direct_clients *direct_clients_of(struct front *front);
 /* Forgets the earlier prefix and its clients. The result grows in front->direct. */
 void direct_observe(struct front *front, struct bytes prefix);
 /* Call these only if front->direct is set. */

@@ -116,10 +116,20 @@ static bool view_prefix(struct call *call, struct view *view, struct bytes prefi
 
 /* --- Reads ------------------------------------------------------------------------------------ */
 
+/* Only the target of a live import has a use for these, and it has served no client yet. */
+static void note_etcd_leases(struct front *front, const Synod__V1__ShardRecord *request)
+{
+    if (store_revision(front_store(front)) > 1 && !fence_receiving(front_machine(front)))
+        return;
+    for (size_t i = 0; i < request->n_etcd_leases; i++)
+        lease_uses_note_at_etcd(front, request->etcd_leases[i]);
+}
+
 static void call_locate(struct call *call, const void *message)
 {
     const Synod__V1__ShardRecord *request = message;
     struct view view = {.anonymous = access_any_user(call) != REFUSAL_NONE};
+    note_etcd_leases(call->front, request);
     if (call_passes(call, call_check_corrupt(call)) &&
         view_prefix(call, &view, message_bytes(request->prefix)))
         reply_view(call, &view);
@@ -146,6 +156,30 @@ static void refuse_torn_lease(struct call *call, int64_t id)
                    arena_string(&call->front->arena, bytes_text(text)));
 }
 
+static void reply_lease_uses(struct call *call, struct bytes prefix)
+{
+    struct front *front = call->front;
+    struct lease_uses *uses = &direct_clients_of(front)->leases;
+    Synod__V1__ShardLeases response = SYNOD__V1__SHARD_LEASES__INIT;
+    response.has_uses = true;
+    response.uses =
+        message_list(&front->arena, &synod__v1__lease_use__descriptor, uses->by_lease.count);
+    list_each (at, &uses->all) {
+        const struct lease_use *use = container_of(at, struct lease_use, link);
+        struct bytes origin = bytes_of(use->origin, use->size);
+        if (!shard_lease_moves(front_machine(front), use->lease.id, prefix))
+            continue;
+        Synod__V1__LeaseUse *listed = response.uses[response.n_uses++];
+        listed->lease = use->lease.id;
+        listed->age_ms = uv_now(front->loop) - use->at_ms;
+        listed->renewal = use->renewal;
+        listed->follows = use->proxied && bytes_begin(origin, prefix);
+        if (!use->proxied)
+            listed->host = arena_string(&front->arena, origin);
+    }
+    reply_now(call, &response.base);
+}
+
 static void call_leases(struct call *call, const void *message)
 {
     const Synod__V1__ShardListRequest *request = message;
@@ -157,6 +191,10 @@ static void call_leases(struct call *call, const void *message)
         (request->check &&
          !call_passes(call, shard_check_move(front_machine(call->front), prefix))))
         return;
+    if (request->uses) {
+        reply_lease_uses(call, prefix);
+        return;
+    }
     const struct lease_info *leases = store_lease_list(front_store(call->front), arena, &count);
     response.prefix = request->prefix;
     response.ids = arena_alloc(arena, count * sizeof *response.ids);

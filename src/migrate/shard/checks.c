@@ -145,7 +145,34 @@ void mover_check_target(struct mover *m)
         etcd_check_data(&m->copier, begun ? revision : 0);
     if (whole && m->import.check.only && (revision > 1 || switched))
         preflight_compare(&m->copier);
+    /* After an earlier run, etcd must accept writes again before anything may refuse this one. */
+    bool may_be_read_only = m->from_etcd && begun && !m->import.check.only;
+    if (!m->approved && !switched && !may_be_read_only) {
+        mover_check_streams(m);
+        mover_check_holders(m);
+    }
     if (!whole && !m->approved && !switched)
         mover_check_hazards(m, begun ? revision : 0);
     m->approved = check_conclude(&m->import);
+}
+
+static void stop_after_problems(struct mover *m)
+{
+    if (m->import.check.problems > 0)
+        import_fail(&m->import, EXIT_CODE_FAILED,
+                    "the keys have not moved, and the source still serves them. Run the command "
+                    "again to resume");
+}
+
+void mover_check_before_copy(struct mover *m)
+{
+    mover_check_holders(m);
+    stop_after_problems(m);
+}
+
+void mover_check_before_switch(struct mover *m)
+{
+    mover_check_streams(m);
+    mover_check_new_holders(m);
+    stop_after_problems(m);
 }

@@ -12,7 +12,7 @@ static const struct rpc_method rpc_limits = {"/synod.v1.Limits/List",
                                              &synod__v1__limits_response__descriptor, NULL};
 
 /* Kubernetes' API server reads two keys beside a resource's prefix. */
-void mover_check_local_keys(struct mover *m)
+static void check_local_keys(struct mover *m)
 {
     struct bytes prefix = bytes_text(m->prefix);
     struct bytes registry = bytes_text("/registry/");
@@ -196,6 +196,7 @@ static void announce(struct mover *m)
 void mover_check_hazards(struct mover *m, int64_t revision)
 {
     m->import.state = "checking";
+    check_local_keys(m);
     check_direct_clients(m);
     check_credentials(m);
     check_endpoints(m);

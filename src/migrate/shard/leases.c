@@ -22,18 +22,6 @@ static struct synod_task *start_list(struct session *side, const struct rpc_meth
     return task;
 }
 
-/* The response lasts until the side's next call. */
-static const void *finish(struct mover *m, struct session *side, const struct rpc_method *method,
-                          struct synod_task *task)
-{
-    if (!mover_good(m)) {
-        synod_end(task);
-        return NULL;
-    }
-    copier_note(&m->copier, side, method, session_finish(side, method, task));
-    return session_response(side);
-}
-
 /* --- etcd lists only the IDs ------------------------------------------------------------------ */
 
 static int by_id(const void *left, const void *right)
@@ -61,7 +49,7 @@ static void query_ttls(struct mover *m, Synod__V1__ShardLeases *leases)
         }
         for (size_t i = 0; i < count; i++) {
             const Etcdserverpb__LeaseTimeToLiveResponse *lease =
-                finish(m, m->source, &rpc_lease_time_to_live, tasks[i]);
+                mover_finish(m, m->source, &rpc_lease_time_to_live, tasks[i]);
             leases->ttls[asked[i]] = lease != NULL && lease->grantedttl > 0 ? lease->grantedttl : 1;
         }
         import_progress(&m->import);
@@ -164,10 +152,10 @@ size_t mover_copy_leases(struct mover *m)
     uint64_t epoch = m->source->synod->home.connection.epoch;
     struct synod_task *theirs = start_list(m->source, method, m->prefix);
     struct synod_task *ours = start_list(m->target, &rpc_shard_leases, "");
-    const void *list = finish(m, m->source, method, theirs);
+    const void *list = mover_finish(m, m->source, method, theirs);
     if (m->from_etcd && epoch != m->source->synod->home.connection.epoch)
         mover_setback(m, m->source, EXIT_CODE_UNREACHABLE, "the connection was lost");
-    if (finish(m, m->target, &rpc_shard_leases, ours) == NULL)
+    if (mover_finish(m, m->target, &rpc_shard_leases, ours) == NULL)
         return 0;
     Synod__V1__ShardLeases *held = session_take_response(m->target);
     struct arena arena;
@@ -177,6 +165,7 @@ size_t mover_copy_leases(struct mover *m)
         Synod__V1__ShardLeases wanted = m->from_etcd ? leases_of_etcd(m, &arena, list, held)
                                                      : *(const Synod__V1__ShardLeases *)list;
         if (well_formed(m, m->source, &wanted)) {
+            holders_set_leases(&m->holders, wanted.ids, wanted.n_ids);
             differing = write_difference(m, &arena, &wanted, held);
             m->leases_in_doubt = m->import.code != EXIT_CODE_OK;
         }

@@ -86,6 +86,7 @@ void mover_init(struct mover *m, const struct options *options, struct session *
 void mover_release(struct mover *m)
 {
     feed_release(&m->feed);
+    holders_release(&m->holders);
     buffer_release(&m->named_leases);
     copier_release(&m->copier);
     import_release(&m->import);
@@ -111,6 +112,17 @@ const void *mover_insist(struct mover *m, struct session *side, const struct rpc
     if (!mover_good(m))
         return NULL;
     struct synod_task *task = session_start(side, method, request, SYNOD_CALL_REPEATABLE);
+    copier_note(&m->copier, side, method, session_finish(side, method, task));
+    return session_response(side);
+}
+
+const void *mover_finish(struct mover *m, struct session *side, const struct rpc_method *method,
+                         struct synod_task *task)
+{
+    if (!mover_good(m)) {
+        synod_end(task);
+        return NULL;
+    }
     copier_note(&m->copier, side, method, session_finish(side, method, task));
     return session_response(side);
 }

@@ -37,6 +37,16 @@ struct feed {
     struct grpc_status end; /* once the call is not active */
 };
 
+/* What is known about the holders of the leases that move (holders.c). */
+struct holders {
+    struct holder *of; /* ordered by lease */
+    size_t count;
+    struct roster roster; /* the members that know of renewals: the source's, or etcd's target's */
+    bool has_roster;
+    bool all_report;          /* in the last answers */
+    struct check_name silent; /* one that did not, if its name is known */
+};
+
 struct mover {
     struct import import;
     struct copier copier;
@@ -61,7 +71,8 @@ struct mover {
     bool unbegun;                /* --abort has found nothing to abort */
     bool unused;                 /* the checks have just found the target new and empty */
     struct record_leases lifted; /* the target's records of finished imports, until they are back */
-    bool approved;               /* a split has passed its checks, and was confirmed */
+    bool approved;               /* the move has passed its checks, and was confirmed */
+    struct holders holders;
     struct feed feed;
     bool compared;      /* the target's keys were compared with the source's */
     unsigned freezes;   /* that were requested */
@@ -98,6 +109,9 @@ void mover_setback(struct mover *m, const struct session *side, enum exit_code c
  * response, or NULL on failure. After an earlier failure it sends nothing. */
 const void *mover_insist(struct mover *m, struct session *side, const struct rpc_method *method,
                          const ProtobufCMessage *request);
+/* Waits for a call that session_start has begun, or drops it after a failure. As copier_ask. */
+const void *mover_finish(struct mover *m, struct session *side, const struct rpc_method *method,
+                         struct synod_task *task);
 /* A record with the prefix, for a request. */
 Synod__V1__ShardRecord mover_record(const struct mover *m);
 /* The side's records for the prefix. Like every response, they last until its next call. */
@@ -123,15 +137,34 @@ static inline bool mover_good(struct mover *m)
 void mover_identify(struct mover *m, bool etcd_allowed);
 /* The target must be unused or already part of this move, and pass the checks of preflight.h. */
 void mover_check_target(struct mover *m);
+/* Repeats the checks whose subjects can appear during the copy. Call it before mover_approach. */
+void mover_check_before_copy(struct mover *m);
+/* The same, without waiting. Call it while writes are paused, after mover_copy_leases. */
+void mover_check_before_switch(struct mover *m);
 /* For a side that has answered a Shard call with UNIMPLEMENTED: what it is, and what to do. */
 const char *shard_unsupported(const struct grpc_status *status);
 
 /* --- hazards.c: what a split would do to clients ---------------------------------------------- */
 
-void mover_check_local_keys(struct mover *m);
 /* Call it after the other checks, because it may ask the operator. The target has the keys up to
  * `revision` already. */
 void mover_check_hazards(struct mover *m, int64_t revision);
+
+/* --- streams.c -------------------------------------------------------------------------------- */
+
+/* Reports the streams and state machines that the move would part from their keys. */
+void mover_check_streams(struct mover *m);
+
+/* --- holders.c -------------------------------------------------------------------------------- */
+
+/* Sets the leases that move, ordered by ID, and keeps what is known about them. */
+void holders_set_leases(struct holders *holders, const int64_t *leases, size_t count);
+void holders_release(struct holders *holders);
+/* Reports the leases that are renewed without a proxy. It may watch them for about 30 s. */
+void mover_check_holders(struct mover *m);
+/* The same for the leases that were last set. A lease that would have to be watched is a setback.
+ */
+void mover_check_new_holders(struct mover *m);
 
 /* --- follow.c --------------------------------------------------------------------------------- */
 

@@ -63,7 +63,6 @@ static enum exit_code split(struct mover *mover, const char *const *local, size_
         mover->local_keys[mover->local_keys_count++] = pb_text(local[i]);
     if (mover->import.check.only)
         return split_check(mover);
-    mover_check_local_keys(mover);
     return mover_run(mover, "The target now serves the prefix. Take new backups of both clusters, "
                             "and run `synod apply`\nfor each if you use it. Then delete the "
                             "source's old copy with `synod shard drop PREFIX`.\n");

@@ -116,6 +116,7 @@ static void switch_over(struct mover *m)
     import_report(&m->import, "frozen", "");
     mover_drain(m, move->revision);
     (void)mover_copy_leases(m);
+    mover_check_before_switch(m);
     move = move_in(copier_ask(&m->copier, m->source, &rpc_shard_commit, &request.base));
     if (move == NULL) {
         mover_setback(m, m->source, EXIT_CODE_FAILED, "malformed response to Commit");
@@ -163,6 +164,7 @@ static void split_round(struct mover *m)
     }
     if (target != NULL)
         mover_check_attempt(m, target->own);
+    mover_check_before_copy(m);
     mover_approach(m);
     switch_over(m);
 }
@@ -230,7 +232,6 @@ enum exit_code split_check(struct mover *m)
                       ": see `synod shard list`",
                       check_name(bytes_pb(move->prefix)).text, move->cluster);
     } else {
-        mover_check_local_keys(m);
         check_source(m);
         mover_check_target(m);
     }

@@ -149,6 +149,7 @@ static void switch_over(struct mover *m)
     import_report(&m->import, "frozen", "");
     mover_drain(m, request.revision);
     (void)mover_copy_leases(m);
+    mover_check_before_switch(m);
     check_frozen(m, request.revision);
     /* If any step or check above has failed, mover_insist sends nothing and returns NULL. */
     if (mover_insist(m, m->target, &rpc_take_over, &request.base) != NULL)
@@ -247,6 +248,7 @@ static void etcd_round(struct mover *m)
     refuse_foreign(m, alarms);
     if ((m->attempt == 0 || alarms.older != 0) && begin_attempt(m))
         mover_setback(m, m->target, EXIT_CODE_FAILED, "another run has finished the import");
+    mover_check_before_copy(m);
     mover_approach(m);
     switch_over(m);
 }

@@ -207,7 +207,9 @@ class Mover:
 
 
 def split(run, prefix, source, target, *flags):
-    return Mover(run, "shard", "split", prefix.decode(), "--endpoints", endpoints(source), "--to", endpoints(target), *flags)
+    """Tests use direct clients on purpose, to see what the source refuses."""
+    return Mover(run, "shard", "split", prefix.decode(), "--endpoints", endpoints(source), "--to", endpoints(target),
+                 "--accept=direct_clients", *flags)
 
 
 def throttled(requests):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""`synod shard split --check` finds what would harm clients, and a split warns of the same and asks at a terminal."""
+"""`synod shard split --check` finds what would harm clients, and a split refuses the same, and asks at a terminal."""
 import json
 import os
 import pty
@@ -107,8 +107,19 @@ def asking(run, check, split):
     check.equal("after which the check says so", split.findings(), (1, {"moved": "problem"}))
     check.equal("--yes does not ask", Split(run, split.source, shards.start(run), "/large/").answering(b"no\n", "--yes").returncode, 0)
     watch = shards.watch(split.source.members[0].api, key=b"/third/a")
-    done = Split(run, split.source, shards.start(run), "/third/")()
-    check("without a terminal it warns and goes on", done.returncode == 0 and "warning: these clients" in done.stderr, done.stderr)
+    third = Split(run, split.source, shards.start(run), "/third/")
+    for what, done in (("without a terminal", third()), ("at a terminal", third.answering(b"yes\n")), ("with --yes", third("--yes")),
+                       ("with another override", third("--accept=streams"))):
+        check(f"a problem stops the split {what}", done.returncode == 1 and "--accept=direct_clients" in done.stderr, done.stderr)
+    check.equal("before it has begun", third.target.as_root("shard", "list").strip(), "no prefix has moved to or from this cluster")
+    done = third("--accept=direct_clients")
+    check("an accepted risk is a warning", done.returncode == 0 and "warning: these clients" in done.stderr, done.stderr)
+    events = Split(run, split.source, shards.start(run), "/registry/events/")
+    done = events()
+    check("missing local keys stop it too", done.returncode == 1 and "--local /registry/health" in done.stderr, done.stderr)
+    check.equal("until they are given", events("--local=/registry/events", "--local=/registry/health").returncode, 0)
+    done = events()
+    check("a rerun does not need them", done.returncode == 0 and "--local" not in done.stderr, done.stderr)
     watch.cancel()
 
 

@@ -191,8 +191,9 @@ def refusals(run):
     put_many(a, [PREFIX + b"k", b"other"], shared)
     ends("a lease on both sides", synod(run, *splitting(a, b)), 1, "separate leases")
     check.equal("refusals leave no record", [records(run, a), records(run, b)], [{"own": None, "moves": []}] * 2)
-    done = synod(run, *splitting(a, b, b"/registry/events/"), "--local", "/registry/health")
-    ends("Kubernetes' local keys are pointed out", done, 0, "--local /registry/events;")
+    events = [*splitting(a, b, b"/registry/events/"), "--local", "/registry/health"]
+    ends("Kubernetes' local keys are required", synod(run, *events), 1, "--local /registry/events;")
+    ends("unless that risk is accepted", synod(run, *events, "--accept=local_keys"), 0)
     ends("a target of another prefix", synod(run, *splitting(a, b)), 1, "another move")
 
 
@@ -300,7 +301,7 @@ def going_back(run):
     for what, token in (("the same ID", a.cluster.token), ("a new ID", "another")):
         a.cluster.token = token
         done = restore(run, a, old_source)
-        check("a restore warns on standard error", "splits are forgotten" in done.stderr and "split" not in done.stdout, done)
+        check("a restore warns on standard error", "splits are forgotten" in done.stderr and "splits are" not in done.stdout, done)
         second = Proxy(run, [a.client_url], "--prefix", PREFIX.decode()).start()
         put(second, PREFIX + b"k", b"astray")
         cluster.wait_until("the proxy reports two owners", lambda: first.metric("synod_proxy_two_owners") == 1)
@@ -345,7 +346,7 @@ def interruptions(run):
         cluster.wait_until("the freeze times out", lambda: not records(run, a)["moves"])
         put(a, PREFIX + b"late", lease=grant(a))
         before = content(a), leases(a)
-        with held_before(run, splitting(a, b), COMPARING) as second:
+        with held_before(run, [*splitting(a, b), "--accept=direct_clients"], COMPARING) as second:  # the first one's watch
             ends("a mover that was taken over", resume(), 1, "taken over")
             second(signal.SIGKILL)
     with held_before(run, splitting(a, b), COMMITTED) as resume:
@@ -384,7 +385,10 @@ def half_a_base(run):
     for i in range(12):
         put(a, PREFIX + b"%d" % i, b"x" * (500000 if i == 8 else 100000))
     compact(a, put(a, b"outside"))
-    ends("a value that the target refuses", synod(run, *splitting(a, b)), 1, "--max-request-bytes")
+    ends("a value that the target would refuse", synod(run, *splitting(a, b)), 1, "--max-request-bytes")
+    check.equal("stops the split before it begins", records(run, b)["own"], None)
+    put(a, PREFIX + b"8")  # the checks do not read the history
+    ends("an old value that the target refuses", synod(run, *splitting(a, b)), 1, "--max-request-bytes")
     check.equal("leaves half a copy", records(run, b)["own"]["keys"], 8)
     delete(a, PREFIX + b"1")
     put(a, PREFIX + b"2")
@@ -487,7 +491,9 @@ def security(run):
     ends("a user is missing at the target", synod(run, *split, *root, "--to-password", PASSWORD + "b"), 1, 'user "bob"')
     ends("adding it", synod(run, "user", "add", "bob:x", "--endpoints", b.endpoint, "--user", f"root:{PASSWORD}b"), 0)
     ends("the source's password at the target", synod(run, *split, *root), 1, "the target")
-    ends("TLS and users on both sides", synod(run, *split, *root, "--to-password", PASSWORD + "b"), 0, "Writes paused")
+    split += ["--to-password", PASSWORD + "b"]
+    ends("another CA at the target", synod(run, *split, *root), 1, "--accept=tls")
+    ends("TLS and users on both sides", synod(run, *split, *root, "--accept=tls"), 0, "Writes paused")
     ends("the record says https", synod(run, "shard", "list", *both, *root), 0, tls_setup.https(b))
     plain = ["status", "--endpoints", f"{a.endpoint},{b.endpoint}"]
     for user, warns in (([], True), (["--user", f"root:{PASSWORD}b"], False)):

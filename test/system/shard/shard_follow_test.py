@@ -244,7 +244,7 @@ def library(s):
     source, target = (s.run.cluster(1, name=name).start().members[0] for name in ("source", "target"))
     process = s.start([program], source.endpoint)
     s.check.equal("the program holds its leases", process.stdout.readline(), "ready\n")
-    s.synod(f"shard split lib/ --to {target.client_url}", at=source.endpoint)
+    s.synod(f"shard split lib/ --to {target.client_url} --accept=direct_clients,held_locks", at=source.endpoint)
     s.synod("shard drop lib/", at=source.endpoint)
     source.api.Put(api.PutRequest(key=b"moved"), timeout=60)
     return lambda: s.ends("libsynod's leases follow their keys, or are reported lost", process)

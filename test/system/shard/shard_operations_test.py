@@ -243,8 +243,8 @@ def unfinished(run, check):
     says(check, "the advice works", synod(run, "status", at=[a, b]), 0)
 
     small = shards.start(run, plain=True, extra=["--quota-backend-bytes=2000000"])
-    for number in range(8):
-        put(one(a), b"/large/%d" % number, run.random.randbytes(400_000))
+    for _ in range(8):  # the checks refuse keys that do not fit, but only warn of their history
+        put(one(a), b"/large/key", run.random.randbytes(400_000))
     words = ["shard", "split", "/large/", "--to", small.members[0].client_url]
     says(check, "a target that is too small", synod(run, *words, at=[a]), 1, "quota")
     done = cluster.wait_until("the quota is reported", lambda: (found := synod(run, "status", at=[small])).returncode == 1 and found)

@@ -178,7 +178,7 @@ def while_frozen(run, check, source, target, front, lease):
     spare = grant(old)
     put(old, b"app/spare", lease=spare)
     relay = shards.Relay(run, source, "before", "Freeze")
-    relay.wait(shards.split(run, PREFIX, relay, target, "--local=app", "--local=local/key")).kill()
+    relay.wait(shards.split(run, PREFIX, relay, target, "--local=app", "--local=local/key", "--accept=held_locks")).kill()
     with Stalls(run.folder) as stalls:
         began = time.monotonic()
         relay.release()
@@ -239,7 +239,7 @@ def refusals(run, check):
     unrelated = shards.watch(old, 120, key=b"b/watched")
     for call in (*idle, unrelated):
         next(call)
-    done = shards.split(run, PREFIX, source, target, "--local=app", "--local=local/key").finish()
+    done = shards.split(run, PREFIX, source, target, "--local=app", "--local=local/key", "--accept=held_locks").finish()
 
     check.equal("idle watches are cancelled without a write", [watch_outcome(call, MOVED) for call in idle], [MOVED] * 2)
     check("a direct lock wait ends", waiting.code().name == "UNAVAILABLE" and "moved" in waiting.details(), waiting.details())
@@ -358,7 +358,7 @@ def secured(run, check):
     front = Proxy(run, [source], "--prefix=app/", "--cacert", str(both)).start()
     writer = shards.Writer(api.Api(front.endpoint), PREFIX, 100, login=lambda: shards.login(front.api))
     cluster.wait_until("a write", lambda: writer.written)
-    done = shards.split(run, PREFIX, source, target, *trust, *root, "--to-user=root", "--to-password=two").finish()
+    done = shards.split(run, PREFIX, source, target, *trust, *root, "--to-user=root", "--to-password=two", "--accept=tls").finish()
     cluster.wait_until("a write at the target", lambda: writer.written[-1][0] > done["revision"] or writer.failures)
     writer.running = False
     writer.join()
