@@ -87,6 +87,14 @@ static inline struct etcd *etcd_of(const struct front *front)
     return front->api_state;
 }
 
+/* May the call's client see protected znodes? Only for a method with ACCESS_ROOT, which admits
+ * every client while authentication is disabled. */
+bool protected_znodes_visible(const struct call *call);
+/* The beginning of the path that the call's client may learn (znode_listable_part). */
+struct bytes protected_znodes_cut(const struct call *call, struct bytes path);
+/* Fails the call with an error that names the ways to get at them. */
+void protected_znodes_refuse(struct call *call);
+
 extern const struct method range_methods[], shard_range_methods[], kv_methods[], watch_methods[],
     lease_methods[], etcd_lock_methods[], election_methods[], lock_methods[], lock_list_methods[],
     barrier_methods[], cluster_methods[], maintenance_methods[], snapshot_methods[], auth_methods[],

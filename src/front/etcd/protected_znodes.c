@@ -1,5 +1,6 @@
-/* Who may see protected znodes (protected_znodes.h). */
-#include "front/etcd/protected_znodes.h"
+/* Who may see what the ACLs of znodes hide, outside ZooKeeper's protocol. Such a client proves none
+ * of ZooKeeper's identities, so it sees either all of it or none. */
+#include "front/etcd/handler.h"
 
 #include "service/znode/read.h"
 

@@ -5,7 +5,6 @@
 #include "backup/backup.h"
 #include "front/etcd/download.h"
 #include "front/etcd/handler.h"
-#include "front/etcd/protected_znodes.h"
 #include "replica/feed.h"
 #include "service/znode/read.h"
 

@@ -3,7 +3,6 @@
 #define SYNOD_FRONT_SYNOD_INTERNAL_H
 
 #include "front/etcd/handler.h"
-#include "front/etcd/protected_znodes.h"
 #include "front/synod/synod.h"
 
 #include <synod_archive.pb-c.h>
