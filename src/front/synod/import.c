@@ -83,6 +83,28 @@ static void call_import(struct call *call, const void *message)
     call_submit(call, &command, on_imported);
 }
 
+/* May the client learn that this path exists below `top`? False: the call has failed. */
+static bool may_list(struct call *call, struct bytes top, struct bytes path)
+{
+    bool may = protected_znodes_visible(call) ||
+               znode_listable_part(front_machine(call->front), top, path).size == path.size;
+    if (!may)
+        protected_znodes_refuse(call);
+    return may;
+}
+
+/* The same for a node's data and ACL. */
+static bool may_describe(struct call *call, struct bytes path)
+{
+    const struct machine *machine = front_machine(call->front);
+    struct znode node;
+    bool may = protected_znodes_visible(call) || !znode_get(machine, path, &node) ||
+               !znode_acl_protects(machine, node.acl);
+    if (!may)
+        protected_znodes_refuse(call);
+    return may;
+}
+
 static void call_leaves(struct call *call, const void *message)
 {
     const Synod__V1__LeavesRequest *request = message;
@@ -92,8 +114,11 @@ static void call_leaves(struct call *call, const void *message)
     response.paths = fields;
     response.n_paths = znode_leaves(front_machine(call->front), message_bytes(request->path),
                                     &call->front->arena, paths, LEAVES_MAX);
-    for (size_t i = 0; i < response.n_paths; i++)
+    for (size_t i = 0; i < response.n_paths; i++) {
+        if (!may_list(call, message_bytes(request->path), paths[i]))
+            return;
         fields[i] = message_data(paths[i]);
+    }
     call_reply(call, &response.base);
 }
 
@@ -183,6 +208,8 @@ static void call_read_nodes(struct call *call, const void *message)
         Synod__V1__TreeNode *node =
             message_new(&call->front->arena, &synod__v1__tree_node__descriptor);
         node->path = lists ? message_data(path) : request->paths[response.n_nodes];
+        if (lists ? !may_list(call, subtree, path) : !may_describe(call, message_bytes(node->path)))
+            return;
         size += node->path.len + (lists ? 0 : describe_node(call, node));
         nodes[response.n_nodes++] = node;
     }

@@ -27,6 +27,6 @@ class Synod:
         self.importer = [run.binary, "import", "zookeeper", "--endpoints", self.member.endpoint, "--timeout", "60s"]
 
     def start(self, *flags):
-        self.member.start("--listen-zookeeper-urls", f"http://{self.address}", *flags)
+        self.member.start("--listen-zookeeper-urls", f"http://{self.address}", "--expose-protected-znodes", *flags)
         self.cluster.wait_healthy()
         return self

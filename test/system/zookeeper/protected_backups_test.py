@@ -15,6 +15,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import archives
 import cluster
+import grpc
 import jute
 
 from proxy import Proxy
@@ -145,6 +146,25 @@ def snapshots(run, check):
     member.stop()
 
 
+def importing(run, check):
+    source, target = (run.cluster(size=1, name=name).members[0] for name in ("source", "target"))
+    for member in source, target:
+        start(member)
+    write(source, ("create", "/vault", SECRET, OWN, 0), ("create", "/vault/customer", b"", OWN, 0))("close")
+    command = "import", "zookeeper", f"127.0.0.1:{source.zk_port}", "--digest=app:secret", "--accept=authentication"
+    done = synod(run, *command, "--once", "--endpoints", target.endpoint)
+    check("a first import reads nothing, and works at the port", done.returncode == 0, done)
+    done = synod(run, *command, "--check", "--endpoints", target.endpoint)
+    check("a comparison is refused there", done.returncode != 0 and names_the_ways(done.stderr.encode()), done)
+    done = synod(run, *command, "--once", "--replace", "--endpoints", socket_of(target))
+    check("the socket allows a second import", done.returncode == 0, done)
+    with grpc.insecure_channel(target.endpoint, [("grpc.enable_http_proxy", 0)]) as channel:
+        for method, field, path, refused in (("ReadNodes", 1, b"/vault", True), ("ReadNodes", 2, b"/", True), ("Leaves", 1, b"/", True),
+                                             ("ReadNodes", 1, b"/zookeeper", False), ("Leaves", 1, b"/zookeeper", False)):
+            error = channel.unary_unary(f"/synod.v1.Tree/{method}").future(bytes([field << 3 | 2, len(path)]) + path, 60).exception()
+            check.equal(f"{method} of {path.decode()} is refused", bool(error) and names_the_ways(error.details().encode()), refused)
+
+
 def archiving(run, check):
     member = run.cluster(size=1, name="archiving", extra=["--snapshot-count=10"]).members[0]
     start(member)
@@ -170,7 +190,7 @@ def archiving(run, check):
 def test(run):
     os.chdir(run.folder)  # a socket's whole path may be too long
     check = cluster.Checks()
-    for part in snapshots, archiving:
+    for part in snapshots, archiving, importing:
         part(run, check)
     check.finish()
 
