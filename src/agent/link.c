@@ -28,11 +28,18 @@ struct link {
     bool confirmed; /* the server on this connection has named the agent's cluster */
     bool inquiring;
     struct upstream *upstream;
+    struct list all; /* in `links` */
     struct list idle;
     uint64_t idle_ms;
     struct link_events events; /* zeroed once it is abandoned */
     void *owner;
 };
+
+/* A process has one agent. */
+static struct {
+    struct list all;
+    uint64_t tls_reloads; /* net_tls_reloads when they were last checked */
+} links = {.all = {&links.all, &links.all}};
 
 /* --- Addresses -------------------------------------------------------------------------------- */
 
@@ -271,6 +278,7 @@ static void free_held(struct link *link)
 static void on_closed(struct http_client *client)
 {
     struct link *link = container_of(client, struct link, client);
+    list_remove(&link->all);
     leave_pool(link);
     free_held(link);
     http_client_release(client);
@@ -372,6 +380,7 @@ static struct link *link_to(struct upstream *upstream)
         .read_buffer = net_vector(agent->probes.input, sizeof agent->probes.input),
         .on_done = on_done,
         .on_closed = on_closed};
+    list_push(&links.all, &link->all);
     list_init(&link->idle);
     return link;
 }
@@ -473,9 +482,26 @@ void link_abandon(struct link **link)
     *link = NULL;
 }
 
+/* A handshake checks the CAs only once, and a busy connection never expires. A link is freed only
+ * in a later callback, so the list stays intact. */
+static void close_revoked(struct agent *agent)
+{
+    net_tls_refresh(agent->tls);
+    if (links.tls_reloads == net_tls_reloads(agent->tls))
+        return;
+    links.tls_reloads = net_tls_reloads(agent->tls);
+    list_each (at, &links.all) {
+        struct http_client *client = &container_of(at, struct link, all)->client;
+        if (client->open && !client->stream.closing && net_stream_is_revoked(&client->stream))
+            http_client_abort(client, UV_ECONNABORTED);
+    }
+}
+
 void links_tick(struct agent *agent)
 {
     uint64_t now = agent_now();
+    if (agent->tls != nullptr)
+        close_revoked(agent);
     list_each (at, &agent->idle_links) {
         struct link *link = container_of(at, struct link, idle);
         if (now >= link->idle_ms + IDLE_MS)

@@ -137,7 +137,7 @@ static void on_check(uv_timer_t *timer)
 {
     struct local_member *m = timer->data;
     tls_report(m); /* also reloads the files that have changed */
-    if (net_tls_has_crl(m->dial_tls))
+    if (m->dial_tls != nullptr)
         real_world_close_revoked(m->real);
     warn_of_expiry(m, &m->client_tls, "clients");
     warn_of_expiry(m, &m->peer_tls, "members");

@@ -387,14 +387,7 @@ bool net_stream_name(const struct net_stream *stream, struct text *name)
 
 bool net_stream_is_revoked(const struct net_stream *stream)
 {
-    if (verified(stream) == NULL)
-        return false;
-    STACK_OF(X509) *path = SSL_get0_verified_chain(stream->secure->ssl);
-    for (int i = 0; i < sk_X509_num(path); i++) {
-        if (tls_is_revoked(stream->secure->ssl, sk_X509_value(path, i)))
-            return true;
-    }
-    return false;
+    return verified(stream) != NULL && verify_is_revoked(stream->secure->ssl);
 }
 
 bool net_stream_subject(const struct net_stream *stream, struct text *java, struct text *openssl)

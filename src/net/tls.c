@@ -40,7 +40,7 @@ struct net_tls {
     uint64_t reloads;
     bool was_trusted;             /* our own CAs have accepted our certificate at some time */
     STACK_OF(X509_CRL) * revoked; /* separate, so another bad file cannot delay them */
-    pthread_mutex_t lock;         /* held to replace `revoked`, and by other threads to read it */
+    pthread_mutex_t lock;         /* held to replace `revoked` or `context`, and by other threads */
     struct stamp stamps[FILES];   /* of the files last read, valid or not */
 };
 
@@ -415,15 +415,18 @@ static bool read_context(struct net_tls *tls, struct text *error)
     if (good && tls->expires >= now &&
         unix_time(X509_get0_notBefore(SSL_CTX_get0_certificate(context))) > now)
         good = file_error(error, config->certificate, "the certificate is not valid yet");
+    (void)pthread_mutex_lock(&tls->lock);
     SSL_CTX_free(good ? tls->context : context);
     if (good) {
         tls->context = context;
         tls->expires = expires;
     }
+    (void)pthread_mutex_unlock(&tls->lock);
     return good;
 }
 
-/* A missing file gets a zero stamp. The error is reported when the file is read. */
+/* A missing file gets a zero stamp. The error is reported when the file is read. So does a pipe,
+ * because a second read could block for ever. */
 static void stat_files(const struct net_tls_config *config, struct stamp stamps[FILES])
 {
     const char *const files[FILES] = {config->certificate, config->key, config->trusted,
@@ -431,7 +434,7 @@ static void stat_files(const struct net_tls_config *config, struct stamp stamps[
     memset(stamps, 0, FILES * sizeof *stamps);
     for (int i = 0; i < FILES; i++) {
         struct stat found;
-        if (files[i] == NULL || stat(files[i], &found) != 0)
+        if (files[i] == NULL || stat(files[i], &found) != 0 || S_ISFIFO(found.st_mode))
             continue;
         stamps[i].device = found.st_dev;
         stamps[i].file = found.st_ino;
@@ -453,8 +456,10 @@ static void reload(struct net_tls *tls, bool changed)
     if (!changed && !good)
         return;
     tls->reloads++;
-    if (tls->config.on_renewed != NULL)
-        tls->config.on_renewed(tls->config.owner, tls->config.certificate, good ? NULL : buffer);
+    const struct net_tls_config *config = &tls->config;
+    const char *file = config->certificate != NULL ? config->certificate : config->trusted;
+    if (config->on_renewed != NULL)
+        config->on_renewed(config->owner, file, good ? NULL : buffer);
 }
 
 void net_tls_refresh(struct net_tls *tls)
@@ -465,11 +470,6 @@ void net_tls_refresh(struct net_tls *tls)
         return;
     memcpy(tls->stamps, stamps, sizeof stamps);
     reload(tls, true);
-}
-
-bool net_tls_has_crl(const struct net_tls *tls)
-{
-    return tls != NULL && tls->config.revoked != NULL;
 }
 
 uint64_t net_tls_reloads(const struct net_tls *tls)
@@ -560,4 +560,17 @@ bool tls_is_revoked(const SSL *ssl, X509 *certificate)
     bool revoked = is_revoked(tls, certificate);
     (void)pthread_mutex_unlock(&tls->lock);
     return revoked;
+}
+
+X509_STORE *tls_newer_cas(const SSL *ssl)
+{
+    struct net_tls *tls = tls_of(ssl);
+    X509_STORE *store = nullptr;
+    (void)pthread_mutex_lock(&tls->lock);
+    if (tls->config.trusted != nullptr && tls->context != SSL_get_SSL_CTX(ssl)) {
+        store = SSL_CTX_get_cert_store(tls->context);
+        (void)X509_STORE_up_ref(store);
+    }
+    (void)pthread_mutex_unlock(&tls->lock);
+    return store;
 }

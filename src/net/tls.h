@@ -36,7 +36,8 @@ struct net_tls_config {
     bool lenient;
     bool http2;      /* outgoing connections offer HTTP/2 by ALPN */
     bool http1_only; /* incoming connections are not offered HTTP/2 */
-    /* Called after changed files were read; `problem` is NULL on success. May be NULL. */
+    /* Called after changed files were read; `problem` is NULL on success. Without a certificate of
+     * our own, it gets the path of the CAs. May be NULL. */
     void *owner;
     void (*on_renewed)(void *owner, const char *certificate, const char *problem);
 };
@@ -50,8 +51,6 @@ enum status net_tls_open(const struct net_tls_config *config, struct text *error
 void net_tls_close(struct net_tls *tls);
 /* Reloads the files if they have changed. Each new connection does this too. */
 void net_tls_refresh(struct net_tls *tls);
-/* `tls` may be NULL. */
-bool net_tls_has_crl(const struct net_tls *tls);
 /* A number that grows whenever a reload may have changed the outcome of a handshake. */
 uint64_t net_tls_reloads(const struct net_tls *tls);
 /* The Unix time at which our certificate or one of its CAs expires; 0: there is no certificate. */

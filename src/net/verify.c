@@ -148,11 +148,78 @@ static int check_rules(STACK_OF(X509) * path, void *owner)
     return is_allowed(tls_config_of(ssl), path) ? X509_V_OK : X509_V_ERR_CERT_REJECTED;
 }
 
+static bool store_has(X509_STORE *cas, X509 *certificate)
+{
+    X509_STORE_CTX *lookup = X509_STORE_CTX_new();
+    STACK_OF(X509) *named = nullptr;
+    if (lookup != nullptr && X509_STORE_CTX_init(lookup, cas, nullptr, nullptr) == 1)
+        named = X509_STORE_CTX_get1_certs(lookup, X509_get_subject_name(certificate));
+    bool found = false;
+    for (int i = 0; !found && i < sk_X509_num(named); i++)
+        found = X509_cmp(sk_X509_value(named, i), certificate) == 0;
+    sk_X509_pop_free(named, X509_free);
+    X509_STORE_CTX_free(lookup);
+    return found;
+}
+
+static bool has_path_to(X509_STORE *cas, const SSL *ssl, X509 *leaf, STACK_OF(X509) * sent)
+{
+    X509_STORE_CTX *search = X509_STORE_CTX_new();
+    bool found = search != nullptr && X509_STORE_CTX_init(search, cas, leaf, sent) == 1;
+    if (found) {
+        X509_STORE_CTX_set_flags(search, X509_V_FLAG_PARTIAL_CHAIN | X509_V_FLAG_NO_CHECK_TIME);
+        found = chain_verify(search, check_rules, (void *)(uintptr_t)ssl);
+    }
+    X509_STORE_CTX_free(search);
+    return found;
+}
+
+/* `path` was verified with the CAs that the connection began with. Signatures are checked again
+ * only if one of its CAs has left the file, so that a renewal costs little for each connection. A
+ * CA that was merely reissued with the same key then keeps its connections. */
+static bool has_lost_its_ca(const SSL *ssl, STACK_OF(X509) * path, STACK_OF(X509) * sent)
+{
+    X509_STORE *newer = tls_newer_cas(ssl);
+    if (newer == nullptr)
+        return false;
+    X509_STORE *older = SSL_CTX_get_cert_store(SSL_get_SSL_CTX(ssl));
+    bool removed = false;
+    (void)ERR_set_mark();
+    for (int i = 0; !removed && i < sk_X509_num(path); i++) {
+        X509 *certificate = sk_X509_value(path, i);
+        removed = !store_has(newer, certificate) && store_has(older, certificate);
+    }
+    bool lost = removed && !has_path_to(newer, ssl, sk_X509_value(path, 0), sent);
+    (void)ERR_pop_to_mark();
+    X509_STORE_free(newer);
+    return lost;
+}
+
 int verify_certificate(X509_STORE_CTX *store, void *unused)
 {
     (void)unused;
-    return chain_verify(store, check_rules,
-                        X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()));
+    SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+    if (!chain_verify(store, check_rules, ssl))
+        return 0;
+    /* The connection may have been accepted before the CA was removed. */
+    if (!has_lost_its_ca(ssl, X509_STORE_CTX_get0_chain(store),
+                         X509_STORE_CTX_get0_untrusted(store)))
+        return 1;
+    X509_STORE_CTX_set_error(store, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY);
+    return 0;
+}
+
+bool verify_is_revoked(const SSL *ssl)
+{
+    STACK_OF(X509) *path = SSL_get0_verified_chain(ssl);
+    if ((SSL_get_verify_mode(ssl) & SSL_VERIFY_PEER) == 0 || path == nullptr ||
+        SSL_get_verify_result(ssl) != X509_V_OK)
+        return false;
+    for (int i = 0; i < sk_X509_num(path); i++) {
+        if (tls_is_revoked(ssl, sk_X509_value(path, i)))
+            return true;
+    }
+    return has_lost_its_ca(ssl, path, SSL_get_peer_cert_chain(ssl));
 }
 
 bool verify_expect(SSL *ssl, const struct net_address *to)

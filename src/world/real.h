@@ -56,8 +56,7 @@ void real_world_set_tls(struct real_world *real, struct net_tls *accept, struct 
 /* Call it every second. It starts the trial TLS handshakes that are due, and returns how many
  * connected peers have failed their last one. `ret_nodes` gets up to `capacity` of them. */
 uint32_t real_world_try_tls(struct real_world *real, uint16_t *ret_nodes, uint32_t capacity);
-/* Closes the links whose certificates are in the CRL as last read. A handshake checks it only once.
- */
+/* Closes the links whose certificates the CAs and the CRL, as last read, no longer admit. */
 void real_world_close_revoked(struct real_world *real);
 /* Listens, and has the loop dial every peer. Fails if one of the addresses cannot be listened on.
  */

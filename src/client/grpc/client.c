@@ -6,6 +6,8 @@
  */
 #include "client/grpc/internal.h"
 
+#include "net/verify.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
@@ -13,6 +15,7 @@
 #include <unistd.h>
 
 #define EVENTS_MAX 256
+static constexpr uint64_t TRUST_CHECK_MS = 1000;
 
 /* Adds the scheme and etcd's default port, if the endpoint lacks them. */
 static void complete_url(const char *text, bool tls, char *ret_url, size_t capacity)
@@ -91,6 +94,32 @@ uint64_t grpc_client_clock(struct grpc_client *client)
     return client->now_ms;
 }
 
+static struct grpc_connection *find_revoked(struct grpc_client *client)
+{
+    list_each (at, &client->connections) {
+        struct grpc_connection *connection = container_of(at, struct grpc_connection, link);
+        bool is_open = connection->state == GRPC_READY || connection->state == GRPC_CONNECTING;
+        if (is_open && !connection->in_session && connection->ssl != nullptr &&
+            verify_is_revoked(connection->ssl))
+            return connection;
+    }
+    return nullptr;
+}
+
+/* A handshake checks the CAs only once, and a proxy or an archiver stays connected for months. */
+static void check_trust(struct grpc_client *client)
+{
+    client->trust_due_ms = client->now_ms + TRUST_CHECK_MS;
+    net_tls_refresh(client->tls);
+    if (client->tls_reloads == net_tls_reloads(client->tls))
+        return;
+    client->tls_reloads = net_tls_reloads(client->tls);
+    /* The search begins anew, because the callbacks of a failure may close any connection. */
+    for (struct grpc_connection *found; (found = find_revoked(client)) != nullptr;)
+        connection_fail_with(found, NET_CAUSE_CERT_UNTRUSTED,
+                             "the server's CA was removed from the trusted CAs");
+}
+
 void grpc_client_poll(struct grpc_client *client, int timeout_ms)
 {
     struct epoll_event events[EVENTS_MAX];
@@ -98,6 +127,8 @@ void grpc_client_poll(struct grpc_client *client, int timeout_ms)
     grpc_client_clock(client);
     for (int i = 0; i < count; i++)
         connection_socket_events(events[i].data.ptr, events[i].events);
+    if (client->tls != nullptr && client->now_ms >= client->trust_due_ms)
+        check_trust(client);
     if (client->now_ms >= client->due_ms)
         fire_timers(client);
 }

@@ -108,6 +108,8 @@ struct grpc_client {
     struct net_tls_config tls_config;
     struct net_tls *tls; /* from tls_config, on first use */
     char tls_problem[400];
+    uint64_t trust_due_ms; /* when the TLS files are next looked at */
+    uint64_t tls_reloads;  /* net_tls_reloads when the connections were last checked */
     struct list connections;
     struct list dirty; /* connections with something to write */
     struct list timers;

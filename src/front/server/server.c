@@ -269,7 +269,7 @@ static void front_broadcast(struct front *front, enum io_action action)
         io_send_action(&front->threads[i], &(struct mail){.kind = (uint8_t)action}, BYTES_EMPTY);
 }
 
-/* A handshake checks the CRL only once, and a connection can last for months. */
+/* A handshake checks the CAs and the CRL only once, and a connection can last for months. */
 static void on_crl_check(struct timer *timer)
 {
     struct front *front = container_of(timer, struct front, crl_timer);
@@ -318,7 +318,7 @@ enum status front_open(const struct front_config *config, struct text *error,
     io_open(&front->core, front, front->loop, front->mem);
     front->handles = 1; /* for front->core */
     timer_init(&front->crl_timer, on_crl_check);
-    if (net_tls_has_crl(config->tls))
+    if (config->tls != nullptr)
         timer_set(front_timers(front), &front->crl_timer, CRL_CHECK_MS);
     enum status status = front_start_threads(front, error);
     if (status == STATUS_OK)

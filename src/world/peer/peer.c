@@ -217,7 +217,8 @@ void peer_log(const struct peer *peer, enum log_level level, const char *message
 
 void real_world_close_revoked(struct real_world *real)
 {
-    static const char reason[] = "its certificate is in the CRL of --peer-crl-file";
+    static const char reason[] = "its certificate is in the CRL of --peer-crl-file, or its CA has "
+                                 "left --peer-trusted-ca-file";
     list_each (link, &real->peers) {
         struct peer *peer = container_of(link, struct peer, link);
         if (peer->state == DIAL_UP && net_stream_is_revoked(&peer->stream))
