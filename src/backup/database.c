@@ -216,6 +216,23 @@ uint64_t database_term(const struct database *database)
     return 0;
 }
 
+uint64_t database_lineage(const struct database *database)
+{
+    static const char field[] = "\"" DATABASE_LINEAGE "\":\"";
+    struct bolt_cursor members;
+    struct bytes key;
+    struct bytes value;
+    if (is_legacy(database) || !bolt_bucket(&database->file, "members", &members) ||
+        !bolt_next(&members, &key, &value))
+        return 0;
+    const uint8_t *found = memmem(value.data, value.size, field, strlen(field));
+    if (found == nullptr)
+        return 0;
+    struct reader r = reader_of(bytes_from(value, (size_t)(found - value.data) + strlen(field)));
+    uint64_t lineage = read_digits(&r, 16, UINT64_MAX);
+    return r.failed ? 0 : lineage;
+}
+
 static bool each_change(const struct database *database, struct store_loader *loader)
 {
     struct bolt_cursor pairs;

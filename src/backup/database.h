@@ -59,6 +59,8 @@ struct database_change {
 uint64_t database_history_bytes(const struct database *database);
 /* The term of the member that wrote it; 0: unknown. */
 uint64_t database_term(const struct database *database);
+/* The lineage of the cluster that wrote it; 0: unknown. */
+uint64_t database_lineage(const struct database *database);
 /* Loads the whole history into an empty store. */
 enum status database_restore(const struct database *database, const struct database_change *change,
                              struct store *store, struct text *error) MUST_CHECK;

@@ -5,10 +5,14 @@
 #include <dirent.h>
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #define HEADER                                                                                     \
     "# Written by synod init. To change it, edit cluster.yaml, and run synod init again.\n"
 #define ARCHIVER_METRICS_PORT 23792u
+#define MEMBER_FILES "client-ca.crt peer-ca.crt root.hash server.key server.crt peer.key peer.crt"
+#define ARCHIVER_FILES "archive.key archiver-ca.crt"
+#define ARCHIVER_FILES_CERTIFIED ARCHIVER_FILES " archiver.key archiver.crt"
 
 extern const struct bytes install_script; /* install.sh */
 
@@ -70,17 +74,39 @@ static void begin_folder(struct init *init, const char *folder)
 }
 
 /* The script's parameters replace those of install.sh, which end at its first empty line. */
+static const char *script_text(struct init *init, const char *name, const char *unit,
+                               const char *files, const char *address, const char *archive)
+{
+    const char *script = arena_string(&init->arena, install_script);
+    return init_format(init,
+                       "#!/bin/sh\n" HEADER "name=%s\nunit=%s\nfiles=%s\naddress=%s\narchive=%s\n"
+                       "valid_from=%" PRIu64 "\nvalid_until=%" PRIu64 "%s",
+                       init_format(init, "'%s'", name), unit, init_quote(init, files),
+                       init_quote(init, address), init_quote(init, archive), init->valid_from_s,
+                       init->valid_until_s, strstr(script, "\n\n"));
+}
+
 static bool write_script(struct init *init, const char *folder, const char *unit, const char *files,
                          const char *address, const char *archive)
 {
-    const char *script = arena_string(&init->arena, install_script);
-    const char *text = init_format(
-        init,
-        "#!/bin/sh\n" HEADER "name=%s\nunit=%s\nfiles=%s\naddress=%s\narchive=%s\n"
-        "valid_from=%" PRIu64 "\nvalid_until=%" PRIu64 "%s",
-        init_format(init, "'%s'", folder), unit, init_quote(init, files), init_quote(init, address),
-        init_quote(init, archive), init->valid_from_s, init->valid_until_s, strstr(script, "\n\n"));
+    const char *text = script_text(init, folder, unit, files, address, archive);
     return init_write(init, within(init, folder, "install"), text, 0700);
+}
+
+bool folders_write_former(struct init *init, const char *host, bool is_archiver)
+{
+    const char *text =
+        is_archiver ? script_text(init, host, "synod-archive", ARCHIVER_FILES_CERTIFIED, "", "")
+                    : script_text(init, host, "synod", MEMBER_FILES, "", "");
+    return init_folder(init, FORMER_FOLDER) &&
+           init_write(init, FORMER_FOLDER "/install", text, 0700);
+}
+
+void folders_remove_former(struct init *init)
+{
+    (void)unlink(init_path(init, FORMER_FOLDER "/install"));
+    (void)unlink(init_path(init, FORMER_FOLDER "/.gitignore"));
+    (void)rmdir(init_path(init, FORMER_FOLDER));
 }
 
 /* A comment, from which the install script sees that new certificates would drop a name. */
@@ -108,10 +134,8 @@ static bool write_member(struct init *init, const struct described_member *membe
                       init_format(init, HEADER "%s%s", load_balancer_line(init),
                                   settings_of_member(init, member)),
                       0600) &&
-           write_script(
-               init, name, "synod",
-               "client-ca.crt peer-ca.crt root.hash server.key server.crt peer.key peer.crt",
-               settings_bound_address(init, member), "");
+           write_script(init, name, "synod", MEMBER_FILES, settings_bound_address(init, member),
+                        "");
 }
 
 /* On all addresses: the archiver exits if it cannot listen, and its host may be unknown, behind
@@ -156,9 +180,7 @@ static bool write_archiver(struct init *init)
            (!certified || certificate_for_user(init, ARCHIVER_NAME "/archiver", ARCHIVER_NAME)) &&
            init_write(init, ARCHIVER_NAME "/" ARCHIVER_SETTINGS, settings, 0600) &&
            write_script(init, ARCHIVER_NAME, "synod-archive",
-                        certified ? "archive.key archiver-ca.crt archiver.key archiver.crt"
-                                  : "archive.key archiver-ca.crt",
-                        "", d->archive.text);
+                        certified ? ARCHIVER_FILES_CERTIFIED : ARCHIVER_FILES, "", d->archive.text);
 }
 
 /* A NULL value is unset, so that nothing remains of a file that was sourced earlier. */

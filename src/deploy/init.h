@@ -12,6 +12,7 @@
 #define SECRETS "secrets"
 #define MEMBER_SETTINGS "synod.default"
 #define ARCHIVER_SETTINGS "synod-archive.default"
+#define FORMER_FOLDER ".former"
 #define HOST_FILES "/etc/synod/"
 #define RENEW_DAYS 90
 #define REMINDERS_SIZE 16384
@@ -97,6 +98,13 @@ bool certificate_for_user(struct init *init, const char *stem, const char *user)
 /* Loads or creates the CAs, the archive key and all passwords, and sets `facts`. */
 bool secrets_open(struct init *init);
 bool secrets_password(struct init *init, const char *user, const char **ret_password);
+/* Writes a random one. */
+bool secrets_replace_password(struct init *init, const char *user);
+/* A bcrypt hash of the password: `kept` if that is one, or else a new one. NULL: libcrypt lacks
+ * bcrypt. */
+const char *secrets_hash(struct arena *arena, const char *password, const char *kept);
+/* The key in this file of SECRETS, as a host gets it. NULL: it cannot be read. */
+const char *secrets_archive_key(struct init *init, const char *file);
 /* The file that marks a password which init has made up, although another checkout may have that
  * user's real one. */
 const char *secrets_guess_mark(struct arena *arena, const char *password);
@@ -127,6 +135,9 @@ bool folders_check(struct init *init);
 const char *folders_endpoints(struct init *init);
 /* Writes the folders of all hosts, and the files of all users. */
 bool folders_write(struct init *init);
+/* FORMER_FOLDER has only a script, which can retire this host. */
+bool folders_write_former(struct init *init, const char *host, bool is_archiver);
+void folders_remove_former(struct init *init);
 
 /* report.c */
 void init_warn(struct init *init);

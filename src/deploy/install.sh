@@ -14,6 +14,7 @@ usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--new-member] [--by-a
        $0 --stop
        $0 --check-restore [--data-bytes N] [--file-bytes N]
        $0 --restore FILE [--without NAME,...] [--force]
+       $0 --retire MARK,... [--spare MARK,...]
   --force         restart a member that the quorum needs, or restore a running member
   --keep-data     this host's data is meant for $name, although it had another name or cluster token
   --new-peer-url  the cluster has the folder's peer URL, from synod member update
@@ -29,6 +30,8 @@ usage="usage: $0 [--force] [--keep-data] [--new-peer-url] [--new-member] [--by-a
   --file-bytes    the size of the snapshot, which will be copied beside this script
   --restore       restore a snapshot, move the old data aside, and do not start
   --without       leave these members out of the restored cluster
+  --retire        for synod apply: stop the service and erase its secrets, if its token or archive key has such a hash
+  --spare         leave a member whose peer URL has such a hash, and do not erase such an archive key
 Exit codes: 0 success, 1 failure, 2 usage error, 3 the restart must wait, because the quorum needs the member,
 4 the restart must wait, because the member does not say whether the quorum needs it."
 set -eu
@@ -46,7 +49,7 @@ draft=/run/.$unit.draft
 own='# Settings for this host only go below this line. The install script keeps them.'
 data_bytes=0 file_bytes=0
 changed='' force='' keep_data='' new_peer_url='' by_apply='' new_member='' check_only='' postponed='' stop='' snapshot='' without=''
-may_stop='' keep_hash=''
+may_stop='' keep_hash='' own_marks='' spared=''
 
 # The terminal may be gone, which must not interrupt a change.
 say() { printf '%s: %s\n' "$name" "$*" || true; }
@@ -617,6 +620,72 @@ restore() {
     [ -n "$by_apply" ] || say "$unit stays stopped. Once all members are restored, installing their folders starts them"
 }
 
+# --- A former host ---
+
+mark() { sha256sum | cut -c 1-16; }
+# folder_setting VARIABLE: its value from the folder, without the host's own lines.
+folder_setting() { sed "/^$own\$/q" "$settings" 2>/dev/null | setting "$1" - | tr -d '\n'; }
+leave_alone() { say "$*, so nothing was changed" && exit 0; }
+
+stop_for_good() {
+    if ! has_systemd; then
+        say "systemd is not running, so stop $unit yourself"
+    elif [ "$(property LoadState)" = loaded ]; then
+        stop_unit
+        say "$unit is stopped and disabled"
+    fi
+}
+
+erase() {
+    for path; do
+        [ -e "$path" ] || continue
+        rm -f "$path"
+        say "erased $path"
+    done
+}
+
+# The settings stay, because they have no secret, and the package's own would start a new cluster.
+retire_member() {
+    is_listed "$(folder_setting ETCD_INITIAL_CLUSTER_TOKEN | mark)" "$own_marks" || leave_alone "this host has no member of this cluster"
+    ! is_listed "$(folder_setting ETCD_INITIAL_ADVERTISE_PEER_URLS | mark)" "$spared" || leave_alone "this host runs a listed member"
+    data=$(current_settings | data_directory)
+    stop_for_good
+    for file in $files; do erase "/etc/synod/$file" "/etc/synod/$file.new"; done
+    erase "$pending" "$record"
+    sync -f /etc
+    data=$(readlink -m "$data")
+    for path in "$data" "${data%/*}"/synod.old-*; do
+        [ -z "$(ls -A "$path" 2>/dev/null)" ] ||
+            say "left the data in $path. It has the cluster's keys, values and password hashes, so erase it"
+    done
+}
+
+# The key shows whose archiver this is, so it goes last.
+retire_archiver() {
+    if [ ! -e "$key" ] || ! is_listed "$(mark <"$key")" "$own_marks,$spared"; then
+        leave_alone "this host has no archiver of this cluster"
+    fi
+    stop_for_good
+    if grep -qs '^SYNOD_USER=' "$settings"; then
+        sed '/^SYNOD_USER=/d' "$settings" >"$draft"
+        replace "$draft" "$settings" 0 600
+        say "erased the password in $settings"
+    fi
+    erase "$pending" "$pending.key" "$settings.new"
+    for file in $files; do [ "$file" = archive.key ] || erase "/etc/synod/$file" "/etc/synod/$file.new"; done
+    for copy in "$key".* "$key"; do
+        [ -e "$copy" ] || continue
+        if is_listed "$(mark <"$copy")" "$own_marks"; then
+            erase "$copy"
+        else
+            say "left $copy, because the secrets have no copy of that key. Move it to a safe place"
+        fi
+    done
+    sync -f /etc
+    say "left the archive in $(location "$settings"). It is encrypted, and holds the earlier backups"
+    ! grep -qsE '^[[:space:]]*AWS_' "$settings" || say "left your S3 credentials in $settings. Erase or revoke them"
+}
+
 # --- Arguments ---
 
 misused() { say "$*" >&2 && printf '%s\n' "$usage" >&2 && exit 2; }
@@ -636,13 +705,15 @@ while [ $# -gt 0 ]; do
         if [ "$1" = --data-bytes ]; then data_bytes=$2; else file_bytes=$2; fi
         shift
         ;;
-    --may-stop | --restore | --bump-revision | --without)
+    --may-stop | --restore | --bump-revision | --without | --retire | --spare)
         [ -n "${2-}" ] || misused "$1 needs a value"
         case $1 in
         --may-stop) case $2 in yes | no) may_stop=$2 ;; *) misused "--may-stop needs yes or no" ;; esac ;;
         --restore) case $2 in /*) snapshot=$2 ;; *) snapshot=$PWD/$2 ;; esac ;;
         --bump-revision) ;; # every restore raises the revision
         --without) without=$2 ;;
+        --retire) own_marks=$2 ;;
+        --spare) spared=$2 ;;
         esac
         shift
         ;;
@@ -669,6 +740,10 @@ trap 'status=$?; rm -f "$draft"; [ $status = 0 ] || exit "${postponed:-1}"' EXIT
 halt="Do not go on to the next host; see: journalctl -u $unit"
 correct="'journalctl -u $unit' shows the cause. Correct cluster.yaml or this host, and install again, as 'synod apply DIR --ssh' does"
 
+if [ -n "$own_marks" ]; then
+    if [ "$unit" = synod ]; then retire_member; else retire_archiver; fi
+    exit 0
+fi
 check_host
 if [ -n "$stop" ]; then
     has_systemd || fail "systemd is not running, so stop $unit yourself"

@@ -141,15 +141,14 @@ void init_remind(struct init *init, struct text *lines)
                    word_for(init, SECRETS));
     if (members[0] != '\0')
         text_print(lines,
-                   "No longer described: %s. Once --prune has removed such a member, run "
-                   "`systemctl disable --now synod` on its host, unless that now runs a described "
-                   "member. Then delete its folder here.\n",
+                   "No longer described: %s. `synod apply --ssh --prune` removes such a member, "
+                   "and stops it on its host. Then delete its folder here.\n",
                    members);
     if (init->description.archive.text == NULL &&
         init_exists(init, ARCHIVER_NAME "/" ARCHIVER_SETTINGS))
         text_print(lines,
-                   "The description has no archive, so %s is no longer updated; stop synod-archive "
-                   "on its host, and delete that folder.\n",
+                   "The description has no archive, so %s is no longer updated. `synod apply --ssh "
+                   "--prune` stops an archiver that it has installed. Then delete that folder.\n",
                    init_path(init, ARCHIVER_NAME));
 }
 

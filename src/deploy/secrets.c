@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <openssl/rand.h>
 #include <openssl/sha.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #define RANDOM_SIZE 16
@@ -16,12 +17,12 @@
 #define ARCHIVE_KEY SECRETS "/archive.key"
 #define ROOT_HASH SECRETS "/root.hash"
 
-static const char *random_hex(struct init *init)
+static const char *random_hex(struct arena *arena)
 {
     uint8_t data[RANDOM_SIZE];
     bool random = RAND_priv_bytes(data, sizeof data) == 1;
     ensure(random);
-    return arena_hex(&init->arena, bytes_of(data, sizeof data));
+    return arena_hex(arena, bytes_of(data, sizeof data));
 }
 
 /* Without a byte order mark and final line ends, which an editor may have changed. */
@@ -146,9 +147,38 @@ static bool provide_password(struct init *init, const char *user, const char *us
                          "%s is missing, although %s exists. Write the password of %s into the "
                          "first file; if the cluster has no such user yet, move the second away",
                          init_path(init, name), init_path(init, use), user);
-    password = random_hex(init);
+    password = random_hex(&init->arena);
     return (!is_guess || init_write(init, secrets_guess_mark(&init->arena, password), "", 0600)) &&
            init_write(init, name, init_format(init, "%s\n", password), 0600);
+}
+
+bool secrets_replace_password(struct init *init, const char *user)
+{
+    const char *line = init_format(init, "%s\n", random_hex(&init->arena));
+    return init_write(init, password_file(init, user), line, 0600);
+}
+
+const char *secrets_hash(struct arena *arena, const char *password, const char *kept)
+{
+    char setting[32];
+    struct crypt_data *data = allocated(calloc(1, sizeof *data));
+    const char *hash = strncmp(kept, "$2", 2) == 0 ? crypt_r(password, kept, data) : NULL;
+    if (hash == NULL || strcmp(hash, kept) != 0) {
+        /* Hexadecimal digits are among bcrypt's; 21 of them make 84 bits of salt. */
+        snprintf(setting, sizeof setting, "$2b$%d$%.21s.", BCRYPT_COST, random_hex(arena));
+        hash = crypt_r(password, setting, data);
+    }
+    hash = hash != NULL && hash[0] == '$' ? arena_print(arena, "%s", hash) : NULL;
+    free(data);
+    return hash;
+}
+
+const char *secrets_archive_key(struct init *init, const char *file)
+{
+    const char *text;
+    if (!init_read(init, init_format(init, SECRETS "/%s", file), &text) || text == NULL)
+        return nullptr;
+    return init_format(init, "%s\n", line_of(init, text));
 }
 
 /* The hash is kept while it matches: all members need the same salt. */
@@ -156,18 +186,11 @@ static bool provide_root_hash(struct init *init)
 {
     const char *password;
     const char *text;
-    char setting[32];
     if (!secrets_password(init, "root", &password) || !init_read(init, ROOT_HASH, &text))
         return false;
-    struct crypt_data *data = arena_zero(&init->arena, sizeof *data);
-    const char *kept = line_of(init, text != NULL ? text : "");
-    const char *hash = strncmp(kept, "$2", 2) == 0 ? crypt_r(password, kept, data) : NULL;
-    if (hash == NULL || strcmp(hash, kept) != 0) {
-        /* Hexadecimal digits are among bcrypt's; 21 of them make 84 bits of salt. */
-        snprintf(setting, sizeof setting, "$2b$%d$%.21s.", BCRYPT_COST, random_hex(init));
-        hash = crypt_r(password, setting, data);
-    }
-    if (hash == NULL || hash[0] != '$')
+    const char *hash =
+        secrets_hash(&init->arena, password, line_of(init, text != NULL ? text : ""));
+    if (hash == NULL)
         return text_fail(&init->error, "this system's libcrypt does not support bcrypt");
     init->root_hash = init_format(init, "%s\n", hash);
     return init_write(init, ROOT_HASH, init->root_hash, 0600);
@@ -187,7 +210,8 @@ bool secrets_open(struct init *init)
     bool guesses = token != NULL && init_exists(init, SECRETS "/root.password");
     init->watched = SECRETS;
     /* A copy, because an edit frees the description. */
-    init->facts[RECORDED_TOKEN] = token != NULL ? init_format(init, "%s", token) : random_hex(init);
+    init->facts[RECORDED_TOKEN] =
+        token != NULL ? init_format(init, "%s", token) : random_hex(&init->arena);
     bool good = check_present(init) && init_folder(init, SECRETS) &&
                 ca_open(init, "client-ca", &init->client_ca) &&
                 check_fact(init, RECORDED_CLIENT_CA, SECRETS "/client-ca.crt",

@@ -8,12 +8,14 @@ static const struct option flags[] = {
      .help = "create the cluster if all listed hosts are empty, and DIR records no earlier one"},
     {"prune", OPTION_BOOL,
      .help = "also remove members, permissions, and the users and role grants that apply has made, "
-             "if they are not listed; and add a listed member again that was removed"},
+             "if they are not listed; add a listed member again that was removed; and with --ssh, "
+             "stop the services on former hosts, and erase their secrets"},
     {"set-passwords", OPTION_BOOL,
      .help = "give users the passwords in DIR/secrets, if those fail; never root's"},
     {"overwrite", OPTION_BOOL,
      .help = "go on although DIR does not start from the newest description, or a restore was "
-             "interrupted; and keep unlisted users that may have been made by hand"},
+             "interrupted; keep unlisted users that may have been made by hand; and give up a "
+             "former host whose script fails"},
     {"previous", OPTION_LIST, .hint = "FILE,...",
      .help = "for a pipeline that does not commit DIR/bootstrapped: the earlier versions of "
              "cluster.yaml, the newest first"},
@@ -32,6 +34,9 @@ static const struct option flags[] = {
      .help = "ignored, because every restore raises the revision"},
     {"gone", OPTION_LIST, .hint = "NAME,...",
      .help = "restore without these members, which must never start with their old data"},
+    {"old-users", OPTION_BOOL,
+     .help = "restore the snapshot's users, roles and Consul tokens, instead of keeping the "
+             "cluster's. What apply has taken away stays away"},
     {"yes", OPTION_BOOL, .help = "restore without asking for confirmation"},
     {"leaving", OPTION_LIST, .group = "Helm chart", .hint = "HOST,...",
      .help = "for the Helm chart's hook: the hosts that are about to stop. Without a quorum or "
@@ -53,8 +58,8 @@ static const struct options_spec spec = {
         "It adds members, users and permissions, and enables authentication. With --prune it\n"
         "removes a dead member at once, and a live one when all listed members vote. It changes\n"
         "passwords only with --set-passwords. It names hosts with other settings or older\n"
-        "certificates, and passwords that fail, and still exits with 0. It fails if the cluster\n"
-        "is split or refuses writes, or if access that is not listed needs --prune.\n"
+        "certificates, and still exits with 0. It fails if the cluster is split or refuses\n"
+        "writes, if access that is not listed needs --prune, or if a password is left unset.\n"
         "\n"
         "With --ssh it also runs synod init, and installs the folders, one host at a time and the\n"
         "leader last. A member restarts if its settings or the installed program have changed.\n"
@@ -84,11 +89,9 @@ static bool is_set(const struct options *options, const char *name)
 
 static enum exit_code check_flags(const struct options *options)
 {
-    static const char *const needs[][2] = {{"force", "ssh"},
-                                           {"restore", "ssh"},
-                                           {"bump-revision", "restore"},
-                                           {"gone", "restore"},
-                                           {"yes", "restore"}};
+    static const char *const needs[][2] = {
+        {"force", "ssh"},    {"restore", "ssh"},       {"bump-revision", "restore"},
+        {"gone", "restore"}, {"old-users", "restore"}, {"yes", "restore"}};
     static const char *const excludes[][2] = {
         {"prune", "keep-members"}, {"ssh", "leaving"}, {"restore", "bootstrap"}};
     for (size_t i = 0; i < COUNT_OF(needs); i++) {

@@ -3,7 +3,7 @@
  * Each listed user has a role of its own name, with the listed permissions. --prune takes away that
  * role's other permissions, and the users and role grants that apply has made and that are no
  * longer listed. A password is replaced only with --set-passwords. */
-#include "deploy/apply/apply.h"
+#include "deploy/apply/checkout.h"
 
 #include <stdlib.h>
 
@@ -325,23 +325,29 @@ static enum round plan_user(struct apply *apply, const struct existing *existing
     return ROUND_OK;
 }
 
-static void plan_password(struct apply *apply, const char *name, enum password_state state)
+/* A checkout that only lacks a colleague's password has no change to make, so its run succeeds. */
+static void plan_password(struct apply *apply, size_t index)
 {
+    const char *name = passwords_user(apply, index);
+    enum password_state state = apply->passwords[index];
     struct arena *arena = &apply->round;
     const char *path = arena_print(arena, "%s/secrets/%s.password", apply->directory, name);
     char password[PASSWORD_MAX];
-    if (state == PASSWORD_FAILS && apply->set_passwords && secret_read(apply, name, password))
+    bool sets = apply->set_passwords || (apply->archiver_moves && strcmp(name, ARCHIVER_NAME) == 0);
+    if (state == PASSWORD_FAILS && sets && secret_read(apply, name, password))
         plan(apply, (struct access_change){
                         ACCESS_SET_PASSWORD, name, arena_string(arena, bytes_text(password)),
                         .text = arena_print(arena, "set the password of user %s", name)});
     else if (state == PASSWORD_FAILS && apply->view.chart)
-        lines_add(arena, &apply->kept,
+        lines_add(arena, &apply->unset,
                   arena_print(arena,
                               "user %s cannot log in with the password in its Secret. To set that "
                               "password, upgrade with authentication.setPasswords=true",
                               name));
     else if (state == PASSWORD_FAILS)
-        lines_add(arena, &apply->kept,
+        lines_add(arena,
+                  checkout_password(apply, index) == PASSWORD_OUTDATED ? &apply->kept
+                                                                       : &apply->unset,
                   arena_print(arena,
                               "user %s cannot log in with %s. If that file is out of date, update "
                               "it; otherwise --set-passwords sets this password",
@@ -362,6 +368,7 @@ static enum round plan_passwords(struct apply *apply, const struct existing *exi
 {
     bool exists[DESCRIPTION_USERS_MAX + 1] = {false};
     size_t untried = 0;
+    bool must_wait = false;
     size_t count = 0;
     if (!apply->auth_enabled || apply->hook)
         return ROUND_OK;
@@ -373,11 +380,13 @@ static enum round plan_passwords(struct apply *apply, const struct existing *exi
                   "root's hash in its Secret belongs to another password, which a restore would "
                   "bring back; see \"Change a password\" in doc/operations/kubernetes.md");
     for (size_t i = 0; i < count; i++) {
-        untried += exists[i] && apply->passwords[i] == PASSWORD_UNTRIED;
+        bool is_untried = exists[i] && apply->passwords[i] == PASSWORD_UNTRIED;
+        untried += is_untried;
+        must_wait |= is_untried && passwords_must_try(apply, i);
         if (exists[i])
-            plan_password(apply, passwords_user(apply, i), apply->passwords[i]);
+            plan_password(apply, i);
     }
-    if (untried > 0 && apply->set_passwords) {
+    if (must_wait) {
         text_add(&apply->why, "the members to check the users' passwords");
         return ROUND_WAIT;
     }
@@ -549,6 +558,12 @@ static void note_made(struct apply *apply, const struct access_change *change)
     for (size_t i = 0; sets && passwords_user(apply, i) != NULL; i++) {
         if (strcmp(passwords_user(apply, i), change->name) == 0)
             apply->passwords[i] = PASSWORD_WORKS;
+    }
+    bool removes = change->verb == ACCESS_DELETE_USER || change->verb == ACCESS_REVOKE_ROLE;
+    if (removes && !apply->view.chart) { /* a round warns if the file is read-only */
+        (void)record_append(apply, REVOKED_LINE,
+                            fact_of_user(change->name, change->value, &apply->round));
+        text_cut(&apply->why, 0);
     }
     apply->archiver_enabled |= strcmp(change->name, ARCHIVER_NAME) == 0;
 }

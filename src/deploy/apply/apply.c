@@ -1,6 +1,7 @@
 /* The steps of `synod apply`, and the hosts that its flags name (apply.h). */
 #include "deploy/apply/checkout.h"
 #include "deploy/apply/restore.h"
+#include "deploy/apply/restored_users.h"
 #include "deploy/apply/rollout.h"
 #include "deploy/apply/ssh.h"
 #include "deploy/apply/verify.h"
@@ -101,6 +102,7 @@ static enum exit_code change(struct apply *apply, const struct options *options,
             drift_directory(apply));
     if (code != EXIT_CODE_OK)
         return code;
+    restored_users_forget(apply);
     apply->scope = gone != 0 && apply->prune ? SCOPE_ADD : apply->scope;
     code = rollout_run(apply, ~(member_set)0);
     if (code != EXIT_CODE_OK)
@@ -112,10 +114,31 @@ static enum exit_code change(struct apply *apply, const struct options *options,
     return code;
 }
 
+static void read_flags(struct apply *apply, const struct options *options)
+{
+    bool keep = options_bool(options, "keep-members");
+    apply->directory = options->arguments[0];
+    apply->bootstrap = options_bool(options, "bootstrap");
+    apply->prune = options_bool(options, "prune");
+    apply->scope = apply->prune ? SCOPE_PRUNE : keep ? SCOPE_KEEP : SCOPE_ADD;
+    apply->dry_run = options_bool(options, "dry-run");
+    apply->restores = options_given(options, "restore");
+    apply->unattended = options_bool(options, "yes");
+    apply->old_users = options_bool(options, "old-users");
+    apply->passwords_asked = options_bool(options, "set-passwords");
+    apply->set_passwords = apply->passwords_asked || apply->restores;
+    apply->ssh = options_bool(options, "ssh");
+    apply->force = options_bool(options, "force");
+    apply->overwrite = options_bool(options, "overwrite");
+    apply->json = options_bool(options, "json");
+    apply->hook = options_given(options, "leaving");
+    apply->view.chart = apply->hook || keep;
+    apply->timeout_ms = (uint64_t)options_duration_ns(options, "timeout") / MILLISECOND;
+}
+
 enum exit_code deploy_apply(const struct options *options, const struct serve_rules *serve)
 {
     char why[PLAN_WHY_SIZE];
-    bool keep = options_bool(options, "keep-members");
     member_set gone = 0;
     enum exit_code code = EXIT_CODE_OK;
     bool updates = options_bool(options, "ssh") && !options_bool(options, "dry-run");
@@ -127,21 +150,7 @@ enum exit_code deploy_apply(const struct options *options, const struct serve_ru
         return code;
     struct apply *apply = allocated(calloc(1, sizeof *apply));
     code = EXIT_CODE_USAGE;
-    apply->directory = options->arguments[0];
-    apply->bootstrap = options_bool(options, "bootstrap");
-    apply->prune = options_bool(options, "prune");
-    apply->scope = apply->prune ? SCOPE_PRUNE : keep ? SCOPE_KEEP : SCOPE_ADD;
-    apply->dry_run = options_bool(options, "dry-run");
-    apply->restores = options_given(options, "restore");
-    apply->unattended = options_bool(options, "yes");
-    apply->set_passwords = options_bool(options, "set-passwords") || apply->restores;
-    apply->ssh = options_bool(options, "ssh");
-    apply->force = options_bool(options, "force");
-    apply->overwrite = options_bool(options, "overwrite");
-    apply->json = options_bool(options, "json");
-    apply->hook = options_given(options, "leaving");
-    apply->view.chart = apply->hook || keep;
-    apply->timeout_ms = (uint64_t)options_duration_ns(options, "timeout") / MILLISECOND;
+    read_flags(apply, options);
     apply->why = text_of(why, sizeof why);
     snprintf(apply->record_path, sizeof apply->record_path, "%s/bootstrapped", apply->directory);
     arena_init(&apply->arena, session_mem());
@@ -165,6 +174,8 @@ enum exit_code deploy_apply(const struct options *options, const struct serve_ru
     report_next(apply);
     if (updates && code == EXIT_CODE_OK)
         (void)unlink(arena_print(&apply->arena, "%s/" UNREPORTED_USERS, apply->directory));
+    if (!apply->dry_run && code == EXIT_CODE_OK)
+        restored_users_forget(apply);
     if (apply->session.synod != NULL)
         session_release(&apply->session);
     description_release(&apply->description);

@@ -18,6 +18,7 @@
 
 #define ASK_TIMEOUT_MS 3000    /* a host that takes longer to report its state is silent */
 #define APPLIED_LINE "applied" /* in DIR/bootstrapped */
+#define REVOKED_LINE "revoked" /* there too */
 #define HOOK_GRACE_MS 5000     /* longer than an election */
 
 enum round {
@@ -79,6 +80,7 @@ struct checkout {
     bool is_allowed;
     bool is_restoring; /* the hosts must not start */
     bool is_restored;  /* this run replaces the data of all hosts but `gone` */
+    bool keeps_users;  /* and the restored cluster has the old one's users */
 };
 
 struct apply {
@@ -95,6 +97,8 @@ struct apply {
     bool restores;   /* --restore was given */
     bool unattended; /* --yes was given */
     bool set_passwords;
+    bool passwords_asked; /* by --set-passwords, and not only by --restore */
+    bool old_users;
     member_set gone; /* hosts that a restore has left out: they count as silent former members */
     bool hook;       /* --leaving was given */
     uint64_t timeout_ms;
@@ -123,6 +127,7 @@ struct apply {
     struct facts granted; /* the users and role grants that apply has made, or is about to make */
     bool knows_granted;
     struct lines unlisted;      /* access that outlives the description, with its remedy */
+    struct lines unset;         /* passwords in DIR that the cluster lacks, with their remedy */
     struct lines kept;          /* differences that this run leaves */
     struct lines notes;         /* what else the operator should know */
     struct lines unchecked;     /* what could not be compared, and why */
@@ -135,12 +140,15 @@ struct apply {
     struct lines made;
     struct lines installed;     /* the folders that --ssh has installed */
     struct lines next;          /* what the operator must do afterwards, also after a failure */
+    struct lines retired;       /* the facts of former hosts that this run has ended */
     struct ssh_host *ssh_hosts; /* ssh.c */
     struct copies copies;
     struct checkout checkout;
     enum password_state passwords[DESCRIPTION_USERS_MAX + 1]; /* by passwords_user's index */
     uint64_t passwords_spent_ms;
     bool archiver_enabled; /* this run has given it its login or its role */
+    bool archiver_moves;   /* this run sets its password, which no former host has */
+    bool archiver_reached; /* its host is about to get the folder */
     bool had_quorum;
     bool is_excused;   /* the run succeeds with the warning in `why`, and prints no summary */
     bool root_refused; /* the cluster has refused the password in the secrets */
@@ -180,6 +188,8 @@ void report_end(const struct apply *apply, const char *result);
 
 /* Reads DIR/secrets/NAME.password. False: `why` has the reason. */
 bool secret_read(struct apply *apply, const char *name, char ret_password[PASSWORD_MAX]);
+/* The names in DIR/secrets that begin so. They live as long as the run. */
+struct lines secrets_named(struct apply *apply, const char *start);
 /* Loads the secrets, and creates the client. An `anonymous` one has no password, and verifies no
  * server. False: `why` has the reason. */
 bool link_init(struct apply *apply, bool anonymous);
@@ -247,8 +257,8 @@ void members_note(struct apply *apply);
 
 /* --- access.c --------------------------------------------------------------------------------- */
 
-/* Computes `changes`, `granted` and `unlisted`, and adds to `kept` and `notes`. Without `exists`,
- * for a new cluster. */
+/* Computes `changes`, `granted`, `unlisted` and `unset`, and adds to `kept` and `notes`. Without
+ * `exists`, for a new cluster. */
 enum round access_plan(struct apply *apply, bool exists);
 enum round access_change(struct apply *apply);
 
@@ -256,6 +266,8 @@ enum round access_change(struct apply *apply);
 
 /* The listed users, then the archiver if there is one, and then NULL. */
 const char *passwords_user(const struct apply *apply, size_t index);
+/* Must this password be tried, however long that takes? */
+bool passwords_must_try(struct apply *apply, size_t index);
 /* Tries the untried passwords of the users that exist, and updates `passwords`. */
 void passwords_try(struct apply *apply, const bool *exists);
 /* Does DIR/secrets/root.hash exist, and belong to another password than root's? */

@@ -182,7 +182,7 @@ static bool is_only_comparing(struct apply *apply)
     const struct facts own = checkout_facts(apply);
     const char *objection = objection_to(apply, &own);
     if (objection == NULL)
-        return !apply->sent && apply->kept.count + apply->unlisted.count > 0 &&
+        return !apply->sent && apply->kept.count + apply->unlisted.count + apply->unset.count > 0 &&
                !is_newest(apply, &own);
     apply->unlisted = (struct lines){0}; /* the newest description may list them */
     for (struct bytes rest = bytes_text(objection); rest.size > 0;)

@@ -25,6 +25,15 @@ enum round checkout_round(struct apply *apply, bool changes);
 /* The sorted facts of this run's description. A secret that the checkout lacks, or that the run
  * does not put into effect, counts as unchanged. */
 struct facts checkout_facts(struct apply *apply);
+/* What the record knows of a password in DIR/secrets. */
+enum password_age {
+    PASSWORD_UNKNOWN,  /* it has no password of that user, or the file cannot be read */
+    PASSWORD_RECORDED, /* it has this one as the newest */
+    PASSWORD_OUTDATED, /* another checkout has replaced this one, or init has made it up */
+    PASSWORD_CHANGED,  /* the operator has written a new one */
+};
+/* `index` is that of passwords_user. */
+enum password_age checkout_password(struct apply *apply, size_t index);
 /* Adds an entry, unless the record would stay the same. */
 bool checkout_record(struct apply *apply);
 /* The value of an APPLIED_LINE. */

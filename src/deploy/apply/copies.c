@@ -52,7 +52,7 @@ static void consider(struct apply *apply, struct bytes text, const char *keeper,
 
 /* Only hosts get the entries of an outage, and only members those of a run without --ssh. If both
  * have entries of their own, the members' count, because users and permissions follow those. The
- * facts of a restore stay. */
+ * facts of a restore, and the hosts that have secrets, stay. */
 static bool take_over(struct apply *apply, struct history *found)
 {
     struct copies *copies = &apply->copies;

@@ -1,6 +1,7 @@
 /* Adds this run's description to the record (checkout.h). */
 #include "deploy/apply/checkout.h"
 #include "deploy/apply/copies.h"
+#include "deploy/apply/former.h"
 #include "deploy/init.h"
 
 #include <ctype.h>
@@ -9,6 +10,7 @@
 #include <unistd.h>
 
 #define NAMED_MAX UINT64_C(1000000000000)
+static constexpr size_t ROOT_INDEX = 2; /* in secret_files */
 
 const char *checkout_entry_name(struct apply *apply, const struct history_entry *entry)
 {
@@ -59,12 +61,31 @@ static const struct facts *secret_files(struct apply *apply)
 /* Does the cluster have this one of secret_files, or get it in this run? */
 static bool is_in_effect(const struct apply *apply, size_t index)
 {
-    const size_t root = 2;
-    if (index < root)
+    if (index < ROOT_INDEX)
         return apply->ssh || apply->overwrite;
-    if (index == root)
+    if (index == ROOT_INDEX)
         return apply->has_quorum || apply->restores;
-    return apply->set_passwords || apply->passwords[index - root - 1] == PASSWORD_WORKS;
+    return apply->set_passwords || apply->passwords[index - ROOT_INDEX - 1] == PASSWORD_WORKS;
+}
+
+static bool is_missing(const struct fact *secret)
+{
+    return strcmp(secret->text + fact_subject_size(secret), " ()") == 0;
+}
+
+enum password_age checkout_password(struct apply *apply, size_t index)
+{
+    const struct facts *secrets = secret_files(apply);
+    const struct facts *recorded = &apply->copies.history.facts;
+    if (secrets->count == 0)
+        return PASSWORD_UNKNOWN;
+    const struct fact *fact = &secrets->of[ROOT_INDEX + 1 + index];
+    const struct fact *same = facts_find(recorded, FACT_PASSWORD, fact->text);
+    if (is_missing(fact) || facts_holding_like(recorded, fact) == nullptr)
+        return PASSWORD_UNKNOWN;
+    if (same != nullptr)
+        return same->until == 0 ? PASSWORD_RECORDED : PASSWORD_OUTDATED;
+    return fact->is_doubtful ? PASSWORD_OUTDATED : PASSWORD_CHANGED;
 }
 
 struct facts checkout_facts(struct apply *apply)
@@ -75,8 +96,7 @@ struct facts checkout_facts(struct apply *apply)
     for (size_t i = 0; i < secrets->count; i++) {
         const struct fact *fact = &secrets->of[i];
         const struct fact *holding = facts_holding_like(&apply->copies.history.facts, fact);
-        bool missing = strcmp(fact->text + fact_subject_size(fact), " ()") == 0;
-        if (missing || (holding != NULL && !is_in_effect(apply, i)))
+        if (is_missing(fact) || (holding != NULL && !is_in_effect(apply, i)))
             fact = holding;
         if (fact != NULL)
             facts_add(&facts, &apply->round, (struct fact){fact->kind, .text = fact->text});
@@ -124,13 +144,15 @@ static bool lists_host(const struct apply *apply, const char *peer_url)
     return false;
 }
 
-/* The recorded facts that this run cannot judge, and its own. A backup can bring back every user
- * and grant that apply has ever made, or a later one of that name that was made by hand. */
+/* The recorded facts that this run cannot judge, and its own. A restore removes what apply has
+ * taken away (restored_users.h), but a snapshot can bring back a user or grant of unknown origin.
+ */
 static struct facts holding_facts(struct apply *apply, const struct facts *own)
 {
     struct arena *arena = &apply->round;
     const struct facts *recorded = &apply->copies.history.facts;
-    bool replaces_users = apply->checkout.is_restoring && apply->checkout.is_restored;
+    const struct checkout *checkout = &apply->checkout;
+    bool replaces_users = checkout->is_restoring && checkout->is_restored && !checkout->keeps_users;
     struct facts facts = {0};
     for (size_t i = 0; i < apply->granted.count; i++)
         facts_add(&facts, arena, apply->granted.of[i]);
@@ -138,11 +160,12 @@ static struct facts holding_facts(struct apply *apply, const struct facts *own)
         bool unjudged = (fact->kind == FACT_GONE && !lists_host(apply, fact->text)) ||
                         (fact->kind == FACT_MEMBER && !apply->has_quorum) ||
                         (fact->kind == FACT_USER && !apply->knows_granted);
-        if ((unjudged && fact->until == 0) || (fact->kind == FACT_USER && replaces_users))
+        bool may_return = fact->kind == FACT_USER && replaces_users && fact->is_doubtful;
+        if ((unjudged && fact->until == 0) || may_return)
             facts_add(&facts, arena,
-                      (struct fact){fact->kind, fact->text,
-                                    .is_doubtful = fact->until != 0 || fact->is_doubtful});
+                      (struct fact){fact->kind, fact->text, .is_doubtful = fact->is_doubtful});
     }
+    former_add_facts(apply, &facts);
     for (size_t i = 0; i < own->count && own->of[i].kind < FACT_MEMBER; i++)
         facts_add(&facts, arena, own->of[i]);
     for (size_t i = 0; i < apply->description.members_count; i++) {

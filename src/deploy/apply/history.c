@@ -10,8 +10,9 @@
 #define LAST_LINE "end\n"
 
 /* Of the kinds that the record keeps. */
-static const char *const kind_names[FACT_KINDS] = {
-    "restore", "gone", "cas", "signer", "archive-key", "password", "member", [FACT_USER] = "user"};
+static const char *const kind_names[FACT_KINDS] = {"restore",  "host",   "gone",
+                                                   "cas",      "signer", "archive-key",
+                                                   "password", "member", [FACT_USER] = "user"};
 
 /* --- Facts ------------------------------------------------------------------------------------ */
 

@@ -14,7 +14,8 @@
 
 /* The hashes of entries depend on this order. */
 enum fact_kind {
-    FACT_RESTORE, /* a restore is unfinished. No description has this kind or the next */
+    FACT_RESTORE, /* a restore is unfinished. No description has this kind or the next two */
+    FACT_HOST,    /* a host may have the secrets of a member or of the archiver (former.h) */
     FACT_GONE,    /* a host that a restore has left out */
     FACT_CAS,
     FACT_SIGNER,

@@ -5,6 +5,7 @@
 
 #include "base/unicode.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -34,6 +35,20 @@ bool secret_read(struct apply *apply, const char *name, char ret_password[PASSWO
         return text_fail(&apply->why, "%s must have a password of 1 to 72 bytes on its first line",
                          path);
     return bytes_to_string(password, ret_password, PASSWORD_MAX);
+}
+
+struct lines secrets_named(struct apply *apply, const char *start)
+{
+    struct lines names = {0};
+    DIR *folder = opendir(arena_print(&apply->round, "%s/secrets", apply->directory));
+    if (folder == nullptr)
+        return names;
+    for (const struct dirent *entry; (entry = readdir(folder)) != nullptr;) {
+        if (bytes_begin(bytes_text(entry->d_name), bytes_text(start)))
+            lines_add(&apply->arena, &names, entry->d_name);
+    }
+    closedir(folder);
+    return names;
 }
 
 bool link_init(struct apply *apply, bool anonymous)

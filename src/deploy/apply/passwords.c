@@ -2,7 +2,7 @@
  *
  * A login costs a member about 60 ms of bcrypt, so the logins are spread over the members. A batch
  * stays far below a member's limit of waiting logins, and other clients' logins go first. */
-#include "deploy/apply/apply.h"
+#include "deploy/apply/checkout.h"
 
 #include "member/root_hash.h"
 
@@ -11,7 +11,7 @@
 
 #define PER_MEMBER 8 /* logins in flight */
 #define LOGIN_TIMEOUT_MS 15000
-#define BUDGET_MS 10000 /* without --set-passwords, no batch begins after this */
+#define BUDGET_MS 10000 /* after this, only the passwords that must be tried get a batch */
 
 static const struct rpc_method rpc_authenticate = {
     "/etcdserverpb.Auth/Authenticate", &etcdserverpb__authenticate_response__descriptor, NULL};
@@ -37,6 +37,11 @@ const char *passwords_user(const struct apply *apply, size_t index)
         return description->users[index].name;
     return index == description->users_count && description->archive.text != NULL ? ARCHIVER_NAME
                                                                                   : NULL;
+}
+
+bool passwords_must_try(struct apply *apply, size_t index)
+{
+    return apply->set_passwords || checkout_password(apply, index) == PASSWORD_CHANGED;
 }
 
 static void add_lane(struct apply *apply, struct trial *trial, size_t index)
@@ -100,16 +105,20 @@ void passwords_try(struct apply *apply, const bool *exists)
 {
     struct trial *trial = allocated(calloc(1, sizeof *trial));
     bool due = false;
-    for (size_t i = 0; passwords_user(apply, i) != NULL; i++)
-        due |= exists[i] && apply->passwords[i] == PASSWORD_UNTRIED;
+    bool needed[DESCRIPTION_USERS_MAX + 1] = {false};
+    for (size_t i = 0; passwords_user(apply, i) != NULL; i++) {
+        bool is_untried = exists[i] && apply->passwords[i] == PASSWORD_UNTRIED;
+        due |= is_untried;
+        needed[i] = is_untried && passwords_must_try(apply, i);
+    }
     for (size_t i = 0; due && i < apply->view.hosts_count; i++) {
         const struct plan_member *member = plan_member_of(&apply->view, &apply->view.hosts[i]);
         if (apply->usable[i] && (i == apply->link_index || (member != NULL && member->up)))
             add_lane(apply, trial, i);
     }
-    while (apply->set_passwords || apply->passwords_spent_ms < BUDGET_MS) {
+    for (;;) {
         uint64_t began_ns = uv_hrtime();
-        if (!run_batch(apply, trial, exists))
+        if (!run_batch(apply, trial, apply->passwords_spent_ms < BUDGET_MS ? exists : needed))
             break;
         apply->passwords_spent_ms += (uv_hrtime() - began_ns) / MILLISECOND;
     }

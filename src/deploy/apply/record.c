@@ -5,7 +5,8 @@
  *     applied NUMBER HASH       this directory has had the description of that entry in the record
  *     moved "PREFIX"            the cluster has given this prefix to another shard
  *     received "PREFIX"         it has received this prefix from another shard
- *     archiver HOST             the archiver was installed there
+ *     revoked ACCESS            a run has deleted this user or role grant, so a restore omits it
+ *     archiver HOST             release 0.8 has installed the archiver there
  *
  * A file that cannot be read, or has other lines, forbids a bootstrap too. The order of the other
  * lines does not matter, so both sides of a merge count, even between conflict markers. */

@@ -132,7 +132,7 @@ enum remote_result remote_install(struct apply *apply, const char *folder, const
         words =
             arena_print(arena, "%s %s", words,
                         strcmp(arguments[i], REMOTE_FILE) == 0 ? file_copy : plain(arguments[i]));
-    if (strcmp(folder, ARCHIVER_NAME) != 0)
+    if (description_member(&apply->description, folder) != SIZE_MAX)
         copies_write_folder(apply, folder);
     enum remote_result result = first_result(
         apply, ssh(apply, host, false, PREPARE, arena_print(arena, "%s %s", copy, folder)), host,

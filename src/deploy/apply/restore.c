@@ -6,12 +6,12 @@
  */
 #include "deploy/apply/restore.h"
 
-#include "backup/access_notice.h"
 #include "backup/unwrap.h"
 #include "deploy/apply/checkout.h"
 #include "deploy/apply/copies.h"
 #include "deploy/apply/moves.h"
 #include "deploy/apply/remote.h"
+#include "deploy/apply/restored_users.h"
 #include "deploy/apply/ssh.h"
 #include "deploy/init.h"
 #include "member/offline.h"
@@ -29,7 +29,8 @@ struct restore {
     const char *file;
     member_set gone; /* by index in the description */
     struct restored found;
-    char users[ACCESS_NOTICE_SIZE];
+    struct database database;
+    struct restored_users users;
     uint64_t file_bytes;
     uint64_t data_bytes; /* that the restore writes on each host */
     int64_t highest;     /* the old cluster's revision; 0: unknown */
@@ -65,16 +66,15 @@ static bool verify(struct restore *r)
 {
     char why[512];
     struct text error = text_of(why, sizeof why);
-    struct database database;
+    struct database *database = &r->database;
     const struct described_value *compression =
         setting_of(&r->apply->description, "value-compression");
-    if (!backup_file_open(r->file, false, &database, &r->apply->why))
+    if (!backup_file_open(r->file, false, database, &r->apply->why))
         return false;
-    if (!database.summed)
+    if (!database->summed)
         return text_fail(&r->apply->why, "%s has no checksum, so it may be truncated.", r->file);
-    access_notice(&database, mem_system(), r->users);
-    r->file_bytes = database.file.bytes.size + database.legacy_file_size;
-    if (!restore_measure(&database, compression != NULL ? compression->text : NULL, &error,
+    r->file_bytes = database->file.bytes.size + database->legacy_file_size;
+    if (!restore_measure(database, compression != NULL ? compression->text : NULL, &error,
                          &r->found, &r->data_bytes))
         return text_fail(&r->apply->why, "%s %s", r->file, why);
     return true;
@@ -122,6 +122,8 @@ static bool survey(struct restore *r)
             r->highest = status->header->revision;
         r->had_quorum = members_read(apply) == ROUND_OK;
         asked = true;
+        if (r->had_quorum && !link_is_limited(apply))
+            r->users.cluster_revision = r->highest;
         (void)copies_read_members(apply);
     }
     link_close(apply);
@@ -184,8 +186,7 @@ static void show_plan(const struct restore *r)
         apply,
         "All writes after the snapshot are lost. Listed users get the passwords in %s/secrets.",
         apply->directory);
-    for (struct bytes rest = bytes_text(r->users); rest.size > 0;)
-        remote_say(apply, "%s", arena_string(&r->apply->arena, bytes_cut(&rest, '\n')));
+    restored_users_show(&r->users);
     if (r->gone != 0)
         remote_say(
             apply,
@@ -211,6 +212,16 @@ static bool confirm(const struct restore *r)
            text_fail(&r->apply->why, "the restore was not confirmed.");
 }
 
+/* Access may have been taken away while the question was open. */
+static bool write_users(struct restore *r)
+{
+    bool may_be_outdated = !r->apply->unattended && r->users.origin == USERS_OF_CLUSTER;
+    if (may_be_outdated && !restored_users_plan(&r->users))
+        return false;
+    r->apply->checkout.keeps_users = r->users.origin != USERS_OF_SNAPSHOT;
+    return restored_users_write(&r->users, &r->file);
+}
+
 static bool prepare(struct restore *r)
 {
     struct apply *apply = r->apply;
@@ -226,8 +237,12 @@ static bool prepare(struct restore *r)
         return text_fail(&apply->why, "\nNo host was changed.");
     if (!checkout_allows(apply))
         return false;
+    r->users.snapshot_revision = r->found.revision;
+    if (!restored_users_plan(&r->users))
+        return text_fail(&apply->why, "\nNo host was changed.");
     show_plan(r);
-    return apply->dry_run || confirm(r) || text_fail(&apply->why, "\nNo host was changed.");
+    return apply->dry_run || (confirm(r) && write_users(r)) ||
+           text_fail(&apply->why, "\nNo host was changed.");
 }
 
 /* --- Changes ---------------------------------------------------------------------------------- */
@@ -323,12 +338,12 @@ static bool restore_all(const struct restore *r)
 bool restore_run(struct apply *apply, const char *file, member_set gone, int64_t *ret_revision)
 {
     struct restore r = {.apply = apply, .file = file, .gone = gone};
-    if (!prepare(&r))
-        return false;
-    if (apply->dry_run)
-        return true;
-    if (!check_all(&r) || !stop_all(&r) || !restore_all(&r))
-        return false;
+    r.users = (struct restored_users){.apply = apply, .snapshot = &r.database};
+    bool good =
+        prepare(&r) && (apply->dry_run || (check_all(&r) && stop_all(&r) && restore_all(&r)));
+    restored_users_release(&r.users);
+    if (!good || apply->dry_run)
+        return good;
     record_restoring(apply, false);
     if (start(&r, present(&r)) != present(&r))
         return text_fail(&apply->why, "\nAll members are restored, but serve only once all have "

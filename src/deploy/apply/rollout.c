@@ -1,6 +1,7 @@
 /*
  * The order of `synod apply --ssh` (rollout.h): hosts that are not running members, then the
- * rounds, then the running members with the leader last, and then the archiver.
+ * rounds, then the running members with the leader last, then the archiver, and then former
+ * members.
  *
  * Each script decides by itself whether its member may and must restart, so every host is visited,
  * and a repeated run continues where the last one ended. Installing needs no login and no quorum,
@@ -10,6 +11,7 @@
 
 #include "deploy/apply/checkout.h"
 #include "deploy/apply/copies.h"
+#include "deploy/apply/former.h"
 #include "deploy/apply/remote.h"
 #include "deploy/apply/ssh.h"
 #include "deploy/apply/verify.h"
@@ -237,22 +239,12 @@ static enum round begin(struct apply *apply)
     return (apply->restores || checkout_allows(apply)) && agrees ? ROUND_OK : ROUND_FAILED;
 }
 
-/* The record is only a reminder, so a checkout that cannot be written is no obstacle. */
-static void note_archiver(struct apply *apply, const char *host)
+/* The record names the host before it has any secret. A mistyped one is not recorded. */
+static bool record_archiver(struct apply *apply, const char *host)
 {
-    const struct lines hosts = record_lines(apply, "archiver");
-    const char *former = hosts.count > 0 ? hosts.of[hosts.count - 1] : NULL;
-    if (!lines_have(&apply->installed, ARCHIVER_NAME) ||
-        (former != NULL && strcmp(former, host) == 0))
-        return;
-    if (former != NULL)
-        lines_add(&apply->arena, &apply->next,
-                  arena_print(&apply->arena,
-                              "The archiver has moved. Unless that is the same machine, run "
-                              "`systemctl disable --now synod-archive` on %s.",
-                              former));
-    (void)record_append(apply, "archiver", host);
-    text_cut(&apply->why, 0);
+    apply->archiver_reached = ssh_connect(apply, host) == 0;
+    text_cut(&apply->why, 0); /* the install reports it */
+    return checkout_record(apply);
 }
 
 static bool install_archiver(struct rollout *rollout)
@@ -260,21 +252,22 @@ static bool install_archiver(struct rollout *rollout)
     struct apply *apply = rollout->apply;
     const struct description *description = &apply->description;
     const char *host = description->archive_host.text;
+    if (!former_retire_archivers(apply))
+        return false;
     if (description->archive.text == NULL)
         return true;
-    if (host != NULL && apply->passwords[description->users_count] == PASSWORD_FAILS)
+    bool is_refused = apply->passwords[description->users_count] == PASSWORD_FAILS;
+    if (host != NULL && is_refused && !apply->archiver_moves)
         return text_fail(&apply->why,
                          "the archiver was not installed, because the cluster refuses the password "
                          "in %s/" SECRETS "/" ARCHIVER_NAME ".password.\nIf your secrets are "
                          "outdated, update them. To set this password, add --set-passwords.",
                          apply->directory);
     if (host != NULL) {
-        if (announce(rollout, ARCHIVER_NAME, host, "") &&
-            !note_result(rollout, ARCHIVER_NAME, host,
-                         run_script(apply, ARCHIVER_NAME, host, NULL, NULL)))
-            return false;
-        note_archiver(apply, host);
-        return true;
+        return !announce(rollout, ARCHIVER_NAME, host, "") ||
+               (record_archiver(apply, host) &&
+                note_result(rollout, ARCHIVER_NAME, host,
+                            run_script(apply, ARCHIVER_NAME, host, NULL, NULL)));
     }
     fputs("synod apply: warning: the archiver was not installed, because " DESCRIPTION_FILE
           " names no host for it. Run `synod init DIR --archive-host HOST`, or copy its folder by "
@@ -319,6 +312,7 @@ static enum exit_code preview(struct rollout *rollout)
     struct apply *apply = rollout->apply;
     (void)install_members(rollout, TURN_LEADER);
     (void)install_archiver(rollout);
+    (void)former_retire_members(apply);
     remote_say(apply, "A running member restarts only if its settings or its program have changed, "
                       "and the quorum can spare it.");
     if (link_is_refused(apply))
@@ -340,6 +334,8 @@ enum exit_code rollout_run(struct apply *apply, member_set done)
     if (round != ROUND_OK)
         return rounds_fail(apply, round == ROUND_WAIT);
     choose_hosts(&rollout);
+    if (!former_replace_password(apply))
+        return rounds_fail(apply, false);
     if (apply->dry_run)
         return preview(&rollout);
     if (!checkout_record(apply) ||
@@ -356,5 +352,7 @@ enum exit_code rollout_run(struct apply *apply, member_set done)
         return rounds_fail(apply, false);
     if (rollout.unreachable[0] != '\0' || rollout.postponed[0] != '\0')
         return fail_incomplete(&rollout);
+    if (!former_retire_members(apply))
+        return rounds_fail(apply, false);
     return rounds_run(apply, true);
 }

@@ -1,5 +1,6 @@
 /* The rounds of `synod apply`, and how a run ends (apply.h). */
 #include "deploy/apply/checkout.h"
+#include "deploy/apply/former.h"
 #include "deploy/apply/moves.h"
 #include "deploy/apply/verify.h"
 
@@ -111,6 +112,7 @@ static enum round reconcile(struct apply *apply)
     }
     members_note(apply);
     drift_note(apply);
+    former_note(apply);
     round = checkout_round(apply, apply->changes_count > 0 || step.verb != PLAN_NOTHING);
     if (round != ROUND_OK)
         return round;
@@ -137,7 +139,8 @@ static enum record_state begin_round(struct apply *apply, uint64_t *ret_recorded
     apply->changes_count = 0;
     apply->granted = (struct facts){0};
     apply->knows_granted = false;
-    apply->unlisted = apply->kept = apply->notes = apply->unchecked = (struct lines){0};
+    apply->unlisted = apply->unset = (struct lines){0};
+    apply->kept = apply->notes = apply->unchecked = (struct lines){0};
     apply->has_quorum = false;
     text_cut(&apply->why, 0);
     hosts_ask(apply);

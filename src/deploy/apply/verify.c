@@ -198,14 +198,21 @@ static enum round check_writes(struct apply *apply)
     return ROUND_FAILED;
 }
 
-static enum round check_unlisted(struct apply *apply)
+static void list_faults(struct apply *apply, const char *title, const struct lines *lines)
 {
-    if (apply->unlisted.count == 0)
-        return ROUND_OK;
-    text_add(&apply->why, "this access is not listed, but still works. List it, or remove it:");
-    for (size_t i = 0; i < apply->unlisted.count; i++)
-        text_print(&apply->why, "\n  %s", apply->unlisted.of[i]);
-    return ROUND_FAILED;
+    if (lines->count > 0)
+        text_print(&apply->why, "%s%s", apply->why.size > 0 ? "\n" : "", title);
+    for (size_t i = 0; i < lines->count; i++)
+        text_print(&apply->why, "\n  %s", lines->of[i]);
+}
+
+static enum round check_access(struct apply *apply)
+{
+    list_faults(apply, "this access is not listed, but still works. List it, or remove it:",
+                &apply->unlisted);
+    list_faults(apply,
+                "these passwords are not set, so the users' other ones still work:", &apply->unset);
+    return apply->unlisted.count + apply->unset.count > 0 ? ROUND_FAILED : ROUND_OK;
 }
 
 /* The chart's upgrade may be the repair, so a failure must neither block it nor roll it back. */
@@ -215,7 +222,7 @@ enum round verify_cluster(struct apply *apply)
     enum round split = check_split(apply);
     enum round round = split != ROUND_OK ? split : check_writes(apply);
     if (round == ROUND_OK)
-        return check_unlisted(apply);
+        return check_access(apply);
     apply->is_excused =
         apply->hook || (apply->view.chart && split == ROUND_OK && round == ROUND_FAILED);
     if (!apply->is_excused)

@@ -15,7 +15,7 @@ bool verify_install(struct apply *apply, size_t index, bool took_writes);
  * `takes_writes` is that of `next`. False: `why` has the cause. */
 bool verify_earlier_installs(struct apply *apply, size_t next, bool takes_writes);
 /* The check before "Done", after a round with nothing left to do: the hosts are one cluster, it
- * takes writes, and no access outlives the description. */
+ * takes writes, no access outlives the description, and the passwords are set. */
 enum round verify_cluster(struct apply *apply);
 /* Waits until each member that is not gone has reported at least this revision. A failure is
  * reported. */

@@ -131,6 +131,20 @@ void consul_remove_tokens(struct machine *machine)
     mutation_end(&m);
 }
 
+void consul_remove_ownerless_tokens(struct machine *machine)
+{
+    struct mutation m = mutation_begin(machine);
+    struct consul_token token;
+    uint8_t id[CONSUL_UUID_SIZE];
+    struct bytes last = BYTES_EMPTY;
+    while (consul_token_after(machine, BYTES_EMPTY, last, &token)) {
+        last = bytes_copy(id, token.id); /* a removal frees the token's own */
+        if (users_find(&machine->users, token.user) == nullptr)
+            token_remove(&m, &token);
+    }
+    mutation_end(&m);
+}
+
 void consul_replace_tokens(struct machine *machine, const struct machine *other)
 {
     struct mutation m = mutation_begin(machine);

@@ -8,5 +8,7 @@
 void consul_replace_tokens(struct machine *machine, const struct machine *other);
 /* Only before the machine's first entry. */
 void consul_remove_tokens(struct machine *machine);
+/* Removes the tokens of users that the machine lacks. It must apply no more entries. */
+void consul_remove_ownerless_tokens(struct machine *machine);
 
 #endif

@@ -80,7 +80,7 @@ def reminders(operator: Operator, check: cluster.Checks) -> None:
     site.write("secrets/archiver.password", password)
     site.write("cluster.yaml", description.replace(ARCHIVER, apply_site.host(8)).replace("[app/]", '[app/, app/*, "a/, b/"]'))
     done = operator.apply()
-    check("the former archiver is named", done.returncode == 0 and f"synod-archive` on {ARCHIVER}." in done.stdout, done)
+    check("the former archiver is named", done.returncode == 1 and f"the former archiver on {ARCHIVER}," in done.stderr, done)
     check.equal("doubtful prefixes get a warning", re.findall(r'check the prefix "(.*?)"', done.stderr), ["app/*", "a/, b/"])
     site.write("cluster.yaml", description)
     operator.apply("--prune")

@@ -113,10 +113,10 @@ def users(check, site):
     says(check, "unlisted permissions stay, and fail the run", site.apply(), 1, "done: add user all",
          "role app has write on prefix app/", "role app has read on prefix shared/")
     says(check, "and so does a changed password", site.client("put", "app/k", "v", user="app", password="changed"), 0)
-    says(check, "--prune revokes them", site.apply("--prune"), 0,
+    says(check, "--prune revokes them, but leaves the password", site.apply("--prune"), 1,
          "done: revoke write on prefix app/", "done: revoke read on prefix shared/")
     check.equal("exactly", site.client("role", "get", "app")[1].split(), ["read", "prefix", "app/"])
-    says(check, "the password is named", site.apply(), 0, "user app cannot log in with", "--set-passwords", "Nothing was changed")
+    says(check, "the password is named", site.apply(), 1, "user app cannot log in with", "--set-passwords")
     check("but not by the hook, whose secrets may be old", "cannot log in" not in site.apply("--leaving=")[1])
     says(check, "a dry run sets no password", site.apply("--set-passwords", "--dry-run"), 0, "  set the password of user app")
     result = json.loads(site.apply("--set-passwords", "--json")[1].splitlines()[-1])

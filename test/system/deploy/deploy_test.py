@@ -500,9 +500,8 @@ class Scenario:
         self.site.do("""sed -i '/^users:/a\\  temp: {read: [app/]}' prod/cluster.yaml; synod apply prod --ssh
             (. prod/root.env; synod snapshot save temp.db); sed -i /temp:/d prod/cluster.yaml; synod apply prod --prune""")
         done = self.site.attempt("synod apply prod --ssh --restore temp.db --yes")
-        self.check("a restore that brings back a pruned user says so",
-                   done.returncode == 1 and "synod user delete temp" in done.stdout, done.stdout)
-        self.check("and its remedy works", "Nothing to do" in self.site.do(". prod/root.env; synod user delete temp; synod apply prod"))
+        self.check("a restore leaves out a pruned user", done.returncode == 0 and "without user temp" in done.stdout, done.stdout)
+        self.check("so the cluster lacks it", "temp" not in self.site.do(". prod/root.env; synod user list"))
 
     def interrupted_restore(self):
         """Only m1 has the restored data."""

@@ -128,7 +128,7 @@ def ca_change(run, check):
     observer, _, changed = made.members
     await_warnings(observer)
     lost = logged(observer, "lost the connection")
-    faults = [("a CA of its own", second, new), ("a wrong name", pki.issue(old, "leaf", "subjectAltName=DNS:other.invalid"), old)]
+    faults = [("a CA of its own", second, both), ("a wrong name", pki.issue(old, "leaf", "subjectAltName=DNS:other.invalid"), old)]
     if cluster.LEVEL != "quick":
         faults.append(("a wrong key usage", pki.leaf(old, "extendedKeyUsage=serverAuth"), old))
     for what, leaf, trusted in faults:
@@ -139,13 +139,14 @@ def ca_change(run, check):
         check.equal("the right files end that", await_warnings(observer)["verdict"]["failures_tolerated"], 1)
     failed = sum(logged(member, "would fail") for member in made.members)
     for leaf, trusted in ((first, both), (second, both), (second, new)):
+        if trusted == new:
+            check.equal("no link is closed until its CA is removed", logged(observer, "lost the connection"), lost)
         for member in made.members:
             install(member, leaf, trusted)
             time.sleep(0.4 if cluster.LEVEL == "quick" else 1.2)
     time.sleep(3)
-    check.equal("the documented rotation gives no warning", document(observer)["verdict"]["findings"], [])
+    check.equal("the documented rotation leaves no warning", await_warnings(observer)["verdict"]["findings"], [])
     check.equal("nor a failed trial", sum(logged(member, "would fail") for member in made.members), failed)
-    check.equal("no link was closed", logged(observer, "lost the connection"), lost)
 
 
 def distrusted_ca(run, check):

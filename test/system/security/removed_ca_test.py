@@ -15,8 +15,9 @@ import consul_cluster
 import etcd_api as api
 import grpc
 import jute
-from proxy import Proxy
 from tls_setup import Authority, https, openssl
+
+from proxy import Proxy
 
 PING = b"*1\r\n$4\r\nPING\r\n"
 VERSION = b"GET /version HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"
