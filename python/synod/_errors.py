@@ -26,7 +26,10 @@ class Error(Exception):
 
 
 class UnknownOutcomeError(Error):
-    """A write was sent but not answered. It may have been applied, or may still be. Read before you retry it."""
+    """A write was sent but not answered. It may have been applied, or may still be, even after later writes.
+
+    A read that does not show it proves nothing. If a late copy would do harm, make the write conditional.
+    """
 
     status = "SYNOD_UNKNOWN"
 

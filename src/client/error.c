@@ -48,6 +48,8 @@ static const struct {
     {ERROR_NOT_THE_TARGET, "synod: this cluster is not the target"},
     {ERROR_PROXY_REFUSES, "synod: a proxy does not forward"},
     {ERROR_PROXY_NO_MEMBER, "synod: the proxy got no answer from the cluster, and nothing was"},
+    {ERROR_PAUSED, GRPC_MEMBER_PAUSED},
+    {ERROR_PAUSED, GRPC_PROXY_PAUSED},
     {ERROR_OTHER, "synod: "},
 };
 

@@ -38,6 +38,7 @@ enum server_error {
     ERROR_NOT_THE_TARGET,
     ERROR_PROXY_REFUSES,   /* a proxy does not forward this method */
     ERROR_PROXY_NO_MEMBER, /* nothing was changed */
+    ERROR_PAUSED,          /* likewise: the request has waited through a pause of the server */
 };
 
 /* Classifies a status message, or the reason with which a watch was cancelled. */

@@ -330,6 +330,18 @@ static void handle_no_leader(struct synod_task *task, const struct grpc_status *
     task_retry(task);
 }
 
+/* Nothing was done, and the server runs again. Closing the connection would put other tasks' writes
+ * in doubt. */
+static void handle_paused(struct synod_task *task, const struct grpc_status *status)
+{
+    if (task_now(task) + RETRY_MS >= task->deadline_ms || half_read(task)) {
+        task_end(task, SYNOD_UNAVAILABLE, status->code, status->message);
+        return;
+    }
+    task->retry_ms = task_now(task) + RETRY_MS;
+    task_retry(task);
+}
+
 static void refuse(struct synod_task *task, const struct grpc_status *status)
 {
     bool compacted = status->error == ERROR_COMPACTED;
@@ -373,6 +385,8 @@ static void handle_error(struct synod_task *task, const struct grpc_status *stat
     } else if (status->error == ERROR_PREFIX_MOVING ||
                (status->error == ERROR_MOVED_DURING_CALL && (method->flags & HARMLESS) != 0)) {
         handle_moving(task, status);
+    } else if (status->error == ERROR_PAUSED) {
+        handle_paused(task, status);
     } else if (status->error == ERROR_NO_LEADER && task->call.needs_leader) {
         handle_no_leader(task, status);
     } else if (is_transient(task, status) && task_now(task) + RETRY_MS < task->deadline_ms) {

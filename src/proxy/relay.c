@@ -287,8 +287,7 @@ static bool hold_refused(struct relay *relay, const struct grpc_status *status)
         relay->refusal = corrupt ? REFUSAL_CORRUPT : REFUSAL_PREFIX_MOVING;
         relay->retry_ms = proxy_now(relay->proxy) + REFUSED_MS;
         route_hurry(route);
-    } else if (strcmp(status->message, GRPC_MEMBER_PAUSED) == 0 && !relay->responding &&
-               !relay->forgotten) {
+    } else if (status->error == ERROR_PAUSED && !relay->responding && !relay->forgotten) {
         relay->deadline_ms = 0; /* the pause may have used up an earlier wait */
         relay->retry_ms = proxy_now(relay->proxy) + REFUSED_MS;
     } else if (relay->method->forwarding == FORWARD_LOGIN &&

@@ -6,7 +6,10 @@ Each part freezes a process, sends it writes in several ways, and resumes it:
  - lengthy: a write without a deadline is refused too. Renewals and writes that have just arrived are served.
  - relayed: a proxy and an agent send a write again that their member has refused.
  - relays: a frozen proxy or agent does not forward a write that was given up.
+
+libsynod must retry the refusal, which a mock server gives it.
 """
+import concurrent.futures
 import contextlib
 import http.client
 import json
@@ -14,6 +17,7 @@ import os
 import signal
 import socket
 import struct
+import subprocess
 import sys
 import time
 from base64 import b64encode
@@ -259,6 +263,25 @@ def relays(check, made, member):
     agent.stop()
 
 
+def library(check, run):
+    attempts = []
+
+    def put(request, context):
+        attempts.append(request)
+        if len(attempts) == 1:
+            context.abort(grpc.StatusCode.UNAVAILABLE, "synod: this member was paused or had fallen behind: nothing was changed, retry")
+        return b""
+    methods = {"Put": put, "Range": lambda *_: b""}
+    server = grpc.server(concurrent.futures.ThreadPoolExecutor(2), [grpc.method_handlers_generic_handler(
+        "etcdserverpb.KV", {name: grpc.unary_unary_rpc_method_handler(method) for name, method in methods.items()})])
+    port = server.add_insecure_port(f"127.0.0.1:{run.take_ports(1)[0]}")
+    server.start()
+    done = subprocess.run([run.binary, "put", "k", "v", f"--endpoints=127.0.0.1:{port}", "--timeout=60s"], env=run.environment(),
+                          capture_output=True, text=True, check=False)
+    server.stop(0).wait()
+    check.equal("libsynod retries a refused write", (done.returncode, done.stderr, len(attempts)), (0, "", 2))
+
+
 def test(run):
     check, made = cluster.Checks(), consul_cluster.Synod(run, 1)
     member = made.members[0]
@@ -267,6 +290,7 @@ def test(run):
     for part in brief, lengthy, relayed, relays:
         cluster.say(part.__name__)
         part(check, made, member)
+    library(check, run)
     check.finish()
 
 

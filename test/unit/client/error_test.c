@@ -56,6 +56,8 @@ static struct {
     ROW(NOT_THE_TARGET, "not the target of that move"),
     ROW(PROXY_REFUSES, "does not forward"),
     ROW(PROXY_NO_MEMBER, "got no answer from the cluster"),
+    ROW(PAUSED, "this member was paused"),
+    ROW(PAUSED, "this proxy was paused"),
 };
 
 /* What puts text in front of a string literal. */
@@ -150,6 +152,8 @@ static void the_table_agrees_with_the_server(void **state)
     assert_int_equal(ftw(SOURCES "/proxy", check_file, 8), 0);
     check_text(GRPC_PREFIX_MOVED);
     check_text(GRPC_PREFIX_MOVING);
+    check_text(GRPC_MEMBER_PAUSED);
+    check_text(GRPC_PROXY_PAUSED);
     for (size_t i = 0; i < COUNT_OF(typed); i++) {
         if (!typed[i].seen) {
             print_error("the server has no such text of type %d: %s\n", (int)typed[i].error,
