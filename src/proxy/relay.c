@@ -239,6 +239,9 @@ void relay_woken(struct call *call)
 static void on_bytes(struct grpc_call *out, struct bytes bytes)
 {
     struct relay *relay = out->owner;
+    struct route *route = &relay->proxy->route;
+    if (route->etcd != NULL && strcmp(relay->method->path, "/etcdserverpb.Lease/LeaseGrant") == 0)
+        route_note_lease(route, lease_of_grant(bytes));
     relay->responding = true;
     relay->received += bytes.size;
     if (relay->received >= relay->granted + WINDOW && list_empty(&relay->blocked))

@@ -175,7 +175,18 @@ def live_from_etcd(run, check):
     check("the leases are renewed after the import", renew(front.api, held) > 0 and renew(front.api, lease) > 0)
 
 
-PARTS = {part.__name__: part for part in (split, late_holder, lost_evidence, last_release, live_from_synod, live_from_etcd)}
+def granted_at_etcd(run, check):
+    move = Move(run, check, live=True, server=[cluster.need_program(cluster.DEBIAN_ETCD)])
+    front = Proxy(run, move.target.endpoints, "--from-etcd", move.source.members[0].client_url).start()
+    lease = lock(front.api)
+    check.equal("a lock behind the proxy, before its first renewal", move.problems(), [])
+    time.sleep(4)  # the import tells the two apart by their times
+    renew(move.old, lease)
+    move.refused("a direct renewal of that lease", lease)
+
+
+PARTS = {part.__name__: part for part in (split, late_holder, lost_evidence, last_release, live_from_synod, live_from_etcd,
+                                          granted_at_etcd)}
 
 if __name__ == "__main__":
     shards.main(PARTS, shards.parser(__doc__, PARTS).parse_args())
