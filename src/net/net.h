@@ -106,7 +106,7 @@ void net_stream_allow_anonymous(struct net_stream *stream);
 bool net_stream_name(const struct net_stream *stream, struct text *name);
 /* The same for its whole subject, as Java's X500Principal.getName() and as OpenSSL spell it. */
 bool net_stream_subject(const struct net_stream *stream, struct text *java, struct text *openssl);
-/* Does the CRL, as last read, list the peer's certificate or one of its CAs? */
+/* By the files as last read: does a CRL list the peer's certificate, or was its CA removed? */
 bool net_stream_is_revoked(const struct net_stream *stream);
 
 /* Sets TCP_NODELAY, and enables TCP keepalive after this many idle seconds. */

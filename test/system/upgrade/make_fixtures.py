@@ -202,7 +202,7 @@ def make(run: cluster.Run, version: str, name: str, plan: Plan) -> None:
     d.stop()
     if plan.recovered:
         d.command("recover", "--force", d.members[0].data)
-    d.start(f"--engine={plan.engine}", *plan.flags, fixture.NO_SNAPSHOT)
+    d.start(f"--engine={plan.engine}", *plan.flags, "--expose-protected-znodes", fixture.NO_SNAPSHOT)
     if plan.archive:
         make_archive(d, version, notes, names)
         return

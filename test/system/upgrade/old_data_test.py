@@ -88,7 +88,8 @@ def finish_imports(d: Deployment) -> None:
         cluster.wait_until(f"the status warns of the import of {path}", status_warns, pause=0.1)
         with fixture_data.zookeeper(source, source.members[0], {}, "writer") as call:
             call("create", path, b"", jute.OPEN, 0)
-        d.command("import", "zookeeper", f"127.0.0.1:{source.members[0].zk_port}", path, "--once", "--overwrite", member=one)
+        d.command("import", "zookeeper", f"127.0.0.1:{source.members[0].zk_port}", path, "--once", "--overwrite",
+                  "--accept=source_replaced", member=one)
     cluster.wait_until("the status warns of no import", lambda: not status_warns(), pause=0.1)
     source.stop()
 
