@@ -117,7 +117,7 @@ def sole_member(run):
     one, = site.made.members
     site.use(one)
     site.made.stop()
-    shutil.copytree(one.data, one.data + ".old")
+    shutil.copytree(one.data, one.data + ".old", ignore=shutil.ignore_patterns("synod.sock"))
     site.start().use(one)
     for name, flags in (("recover", []), ("forced", ["--force-new-cluster"])):
         site.made.stop()
@@ -132,7 +132,7 @@ def sole_member(run):
     site.start().check_raised("a sole member's old copy, started as usual")
     revision = site.seen["revision"]
     site.made.stop()
-    shutil.copytree(one.data, one.data + ".moved")
+    shutil.copytree(one.data, one.data + ".moved", ignore=shutil.ignore_patterns("synod.sock"))
     shutil.rmtree(one.data)
     shutil.move(one.data + ".moved", one.data)
     check.equal("a declared move raises nothing", site.start("--data-dir-moved").use(one)["revision"], revision + 1)
@@ -194,7 +194,7 @@ def copy_at_a_wrong_time(run, wrong):
     one, = site.made.members
     site.use(one)
     site.made.stop()
-    shutil.copytree(one.data, one.data + ".old")
+    shutil.copytree(one.data, one.data + ".old", ignore=shutil.ignore_patterns("synod.sock"))
     site.start().use(one)
     site.made.stop()
     shutil.rmtree(one.data)

@@ -48,7 +48,7 @@ class Source:
 
     def save(self):
         self.server.kill()
-        shutil.copytree(self.server.data, self.server.data + ".saved")
+        shutil.copytree(self.server.data, self.server.data + ".saved", ignore=shutil.ignore_patterns("synod.sock"))
         self.start()
 
     def replace(self, restored=False):

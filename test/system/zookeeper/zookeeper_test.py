@@ -134,7 +134,9 @@ def check_users(check, made, tls):
     check.equal("a wrong password fails", app("auth", 0, "synod", "root:guess").error, -115)
     cluster.wait_until("the audit log has the last login", lambda: '"command":"auth","name":"root"' in member.log_tail(100))
     log = member.log_tail(100)
-    check("and the writes, and no password", '"setData","name":"/m2","outcome":"PermissionDenied"' in log and secret["app"] not in log, log)
+    check("and the writes, and no password",
+          '"setData","name":"/m2","identities":"digest:super","outcome":"PermissionDenied"' in log
+          and secret["app"] not in log, log)
     watcher = connect(member)
     watcher.pipeline(("auth", 0, "synod", f"app:{secret['app']}"), ("getData", "/m1", True))
     user_commands.must(shell("user", "passwd", "app", user="root", stdin=secret["new"] + "\n"))
