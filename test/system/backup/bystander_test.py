@@ -96,6 +96,7 @@ def undo(rig: Rig) -> None:
         rig.check("it brings the deleted key back", "good" in made.as_root("get", SETTING))
 
     began = time.monotonic()
+    app.await_progress()  # each earlier job now has its result
     slip_and_undo("--delete-new")
     app.forgive(began, "etcd keys", "queue")  # the operator has asked for that: the queue's results are plain keys
     rig.verify("after undo --delete-new")
