@@ -16,6 +16,8 @@
 #include "migrate/import.h"
 #include "migrate/lock_key.h"
 #include "migrate/migrate.h"
+#include "service/lock/keys.h"
+#include "session/machine_record.h"
 
 #define TXN_OPS_MAX 128                     /* the members' default limit, also for guards */
 #define TXN_BYTES_MAX ((size_t)1024 * 1024) /* well within their default limit */
@@ -290,6 +292,23 @@ static void visit_extra(struct mirror *mirror, const Mvccpb__KeyValue *held, boo
         mirror_add(mirror, after_prefix(held, mirror->prefix_new), NULL);
 }
 
+/* An earlier phase would close a barrier again, and another cluster's record names a snapshot that
+ * the destination lacks. Only --prune says that the destination's keys are all copies. */
+static bool is_own_progress(const struct mirror *mirror, const Mvccpb__KeyValue *held)
+{
+    struct bytes value = bytes_pb(held->value);
+    return !mirror->prunes && (barrier_phase_of(value) != 0 || machine_is_record(value));
+}
+
+static void refuse_progress(struct mirror *mirror, const Mvccpb__KeyValue *held)
+{
+    import_fail(&mirror->import, EXIT_CODE_FAILED,
+                "the destination's key %s belongs to a barrier or a state machine, and was not "
+                "overwritten. Copy into an empty --dest-prefix. If the key is left from an earlier "
+                "run of the mirror, add --prune",
+                check_name(bytes_pb(held->key)).text);
+}
+
 /* Compares the current keys of both sides. With `writes`, it also copies them. */
 static struct pass mirror_pass(struct mirror *mirror, bool writes)
 {
@@ -308,6 +327,8 @@ static struct pass mirror_pass(struct mirror *mirror, bool writes)
             visit_extra(mirror, held, writes, &pass);
         else if (order == 0 && held->lease != 0)
             refuse_leased(mirror, held);
+        else if (order == 0 && is_own_progress(mirror, held))
+            refuse_progress(mirror, held);
         else if (writes)
             mirror_add(mirror, after_prefix(wanted, mirror->prefix), &wanted->value);
         if (order >= 0)

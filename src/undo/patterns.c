@@ -6,48 +6,14 @@
 #include "undo/internal.h"
 
 #include "service/lock/keys.h"
+#include "session/machine_record.h"
 #include "store/store.h"
 
-#include <jansson.h>
 #include <openssl/evp.h>
 #include <stdlib.h>
 
 static constexpr char RECORD_SUFFIX[] = "/snapshot";
 static constexpr char SEAL_SUFFIX[] = "/seal";
-static constexpr size_t RECORD_SIZE_MAX = 4096;
-static constexpr size_t ID_SIZE = 48; /* of a stream entry's ID, as text */
-static constexpr size_t SHA256_SIZE = 32;
-
-/* The value of NAME/snapshot. */
-struct record {
-    json_int_t format;
-    json_int_t slot;
-    char position[ID_SIZE];
-    char sha256[2 * SHA256_SIZE + 1];
-};
-
-static bool parse_record(struct bytes value, struct record *ret_record)
-{
-    const char *position;
-    const char *sha256;
-    if (value.size == 0 || value.size > RECORD_SIZE_MAX)
-        return false;
-    json_t *fields = json_loadb((const char *)value.data, value.size, 0, nullptr);
-    bool parsed = json_unpack(fields, "{s:I, s:I, s:s, s:s}", "format", &ret_record->format, "slot",
-                              &ret_record->slot, "position", &position, "sha256", &sha256) == 0;
-    if (parsed) {
-        snprintf(ret_record->position, sizeof ret_record->position, "%s", position);
-        snprintf(ret_record->sha256, sizeof ret_record->sha256, "%s", sha256);
-    }
-    json_decref(fields);
-    return parsed;
-}
-
-static bool is_record(struct bytes value)
-{
-    struct record ignored;
-    return parse_record(value, &ignored);
-}
 
 static bool remove_suffix(struct bytes key, const char *suffix, struct bytes *ret_name)
 {
@@ -82,7 +48,7 @@ static bool had_record_at(struct undo *undo, struct bytes key, int64_t revision)
         return false;
     }
     const Etcdserverpb__RangeResponse *found = session_response(undo->session);
-    return found->n_kvs > 0 && is_record(bytes_pb(found->kvs[0]->value));
+    return found->n_kvs > 0 && machine_is_record(bytes_pb(found->kvs[0]->value));
 }
 
 static bool is_or_was_machine(struct undo *undo, struct arena *arena, struct bytes name)
@@ -94,7 +60,7 @@ static bool is_or_was_machine(struct undo *undo, struct arena *arena, struct byt
     if (undo->source.machine == nullptr)
         return undo->code == EXIT_CODE_OK && had_record_at(undo, key, undo->source.revision);
     return store_get(machine_store(undo->source.machine), key, arena, &archived) &&
-           is_record(archived.value);
+           machine_is_record(archived.value);
 }
 
 /* --- A deleted record ------------------------------------------------------------------------- */
@@ -123,7 +89,7 @@ static bool log_continues(struct undo *undo, struct bytes log, const char *posit
 static bool pieces_match(struct undo *undo, struct bytes topic, const char *sha256)
 {
     EVP_MD_CTX *digest = allocated(EVP_MD_CTX_new());
-    char after[ID_SIZE] = "";
+    char after[MACHINE_POSITION_SIZE] = "";
     bool good = EVP_DigestInit_ex(digest, EVP_sha256(), nullptr) == 1;
     for (bool more = good; more;) {
         const struct synod_reply *reply;
@@ -138,8 +104,8 @@ static bool pieces_match(struct undo *undo, struct bytes topic, const char *sha2
         }
         synod_end(task);
     }
-    uint8_t sum[SHA256_SIZE];
-    char digits[2 * SHA256_SIZE + 1] = "";
+    uint8_t sum[MACHINE_SHA256_SIZE];
+    char digits[2 * MACHINE_SHA256_SIZE + 1] = "";
     good = good && EVP_DigestFinal_ex(digest, sum, nullptr) == 1;
     for (size_t i = 0; good && i < sizeof sum; i++)
         snprintf(digits + 2 * i, 3, "%02x", sum[i]);
@@ -150,7 +116,7 @@ static bool pieces_match(struct undo *undo, struct bytes topic, const char *sha2
 /* No replica can start without the record, so a deleted one must come back. It may do so only if
  * its snapshot and all later commands are still stored. */
 static bool is_usable(struct undo *undo, struct arena *arena, struct bytes name,
-                      const struct record *record)
+                      const struct machine_record *record)
 {
     if (record->format != 1 || (record->slot != 0 && record->slot != 1))
         return false;
@@ -166,14 +132,14 @@ static const char *machine_reason(struct undo *undo, struct arena *arena,
 {
     static const char belongs[] = "it belongs to a state machine";
     struct bytes name;
-    struct record record;
+    struct machine_record record;
     if (remove_suffix(change->now.key, SEAL_SUFFIX, &name))
         return is_or_was_machine(undo, arena, name) ? belongs : nullptr;
     if (!remove_suffix(change->now.key, RECORD_SUFFIX, &name))
         return nullptr;
-    if (is_record(change->now.value))
+    if (machine_is_record(change->now.value))
         return belongs;
-    if (parse_record(change->then.value, &record) && !is_usable(undo, arena, name, &record))
+    if (machine_record_parse(change->then.value, &record) && !is_usable(undo, arena, name, &record))
         return "it names a state machine's snapshot that is gone or unreadable; to bring the key "
                "back, choose the time just before it was lost";
     return nullptr;

@@ -5,6 +5,7 @@
  * the TTL, or half of it at the latest. So a lease that is past half of its TTL has no holder. */
 #include "migrate/copy/locks.h"
 #include "migrate/etcd/etcd.h"
+#include "migrate/lock_key.h"
 #include "store/import_leases.h"
 
 #include <stdlib.h>
@@ -29,14 +30,10 @@ static uint64_t now_ms(void)
     return uv_hrtime() / MILLISECOND;
 }
 
-/* The keys of etcd's locks and elections end with their lease's ID. */
 static bool has_lock_key(const Etcdserverpb__LeaseTimeToLiveResponse *lease)
 {
-    char ending[20];
-    size_t size = (size_t)snprintf(ending, sizeof ending, "/%" PRIx64, (uint64_t)lease->id);
     for (size_t i = 0; i < lease->n_keys; i++) {
-        struct bytes key = bytes_pb(lease->keys[i]);
-        if (key.size >= size && bytes_is(bytes_from(key, key.size - size), ending))
+        if (key_is_of_lock(bytes_pb(lease->keys[i]), lease->id))
             return true;
     }
     return false;

@@ -1,9 +1,12 @@
 /* Finds the streams that a move of a key prefix would part from their keys (mover.h). Streams stay
  * at the source, and no request spans two clusters. So a job could no longer be acknowledged
- * together with its result, and a state machine (doc/formats/state-machine.md) would not start. */
+ * together with its result, and a state machine (doc/formats/state-machine.md) would not start.
+ * Likewise, a prefix must not part a barrier's arrivals from its phase. */
 #include "migrate/shard/mover.h"
 
-#include <jansson.h>
+#include "service/lock/keys.h"
+#include "session/machine_record.h"
+
 #include <synod_stream.pb-c.h>
 
 static constexpr uint64_t NAMED_MAX = 10;
@@ -39,27 +42,42 @@ static struct check_name names_rest(const struct names *names)
     return rest;
 }
 
-/* Does the key NAME/snapshot hold the record of a state machine? */
-static bool is_state_machine(struct mover *m, struct bytes name)
+/* The value of NAME + `suffix` at the source, until its next call. Empty if the key is missing. */
+static struct bytes value_of(struct mover *m, struct bytes name, const char *suffix)
 {
     Etcdserverpb__RangeRequest request = ETCDSERVERPB__RANGE_REQUEST__INIT;
     struct buffer key;
     buffer_init(&key, session_mem(), SIZE_MAX / 2);
     buffer_append(&key, name);
-    buffer_text(&key, "/snapshot");
+    buffer_text(&key, suffix);
     request.key = pb_bytes(buffer_bytes(&key));
     const Etcdserverpb__RangeResponse *found =
         copier_ask(&m->copier, m->source, &rpc_shard_range, &request.base);
     buffer_release(&key);
-    if (found == nullptr || found->n_kvs == 0 || found->kvs[0]->value.len == 0)
-        return false;
-    ProtobufCBinaryData value = found->kvs[0]->value;
-    json_t *record = json_loadb((const char *)value.data, value.len, 0, nullptr);
-    bool is_record = json_integer_value(json_object_get(record, "format")) == 1 &&
-                     json_is_string(json_object_get(record, "position")) &&
-                     json_is_string(json_object_get(record, "sha256"));
-    json_decref(record);
-    return is_record;
+    return found != nullptr && found->n_kvs > 0 ? bytes_pb(found->kvs[0]->value) : BYTES_EMPTY;
+}
+
+static bool is_state_machine(struct mover *m, struct bytes name)
+{
+    return machine_is_record(value_of(m, name, "/snapshot"));
+}
+
+/* A prefix such as NAME/ covers a barrier's arrivals, NAME/PHASE/PARTY, but not its key, NAME. */
+static void check_enclosing_barriers(struct mover *m)
+{
+    for (const char *slash = m->prefix; (slash = strchr(slash, '/')) != nullptr; slash++) {
+        struct bytes name = bytes_of(m->prefix, (size_t)(slash - m->prefix));
+        const char *after_phase = slash + 1 + strspn(slash + 1, "0123456789");
+        bool covers_arrivals =
+            *after_phase == '\0' || (after_phase > slash + 1 && *after_phase == '/');
+        if (covers_arrivals && name.size > 0 && barrier_phase_of(value_of(m, name, "")) != 0)
+            check_finding(
+                &m->import, FINDING_PROBLEM, "barriers",
+                "the barrier %s would not work in either cluster, because its arrivals "
+                "would move and its phase would not. Choose a prefix that covers its name "
+                "too, or delete a finished barrier with `synod barrier open`",
+                check_name(name).text);
+    }
 }
 
 /* A prefix such as NAME/s covers keys of a state machine, but not the name of its log. */
@@ -113,6 +131,7 @@ void mover_check_streams(struct mover *m)
         return;
     find_streams(m, &streams, &machines);
     find_enclosing_machines(m, &machines);
+    check_enclosing_barriers(m);
     if (machines.count > 0)
         check_finding(&m->import, FINDING_PROBLEM, "state_machines",
                       "these state machines would not start in either cluster, because their keys "

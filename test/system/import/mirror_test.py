@@ -180,6 +180,19 @@ def restarted(run, check):
     check.equal("and the copy stays", list(contents(mirror.new)), pruned)
 
 
+def patterns(run, check):
+    record = b'{"format": 1, "position": "1-0", "slot": 0, "sha256": "00"}'
+    for key, older, newer in (b"run", b"phase 2", b"phase 3"), (b"visits/snapshot", record, record.replace(b"1-0", b"2-0")):
+        mirror = Mirror(run)
+        put(mirror.old, key, older)
+        put(mirror.new, key, newer)
+        for flags in [], ["--keep-extra"]:
+            mirror.start(*flags, follows=False).ends(check, f"{key} is refused, with {flags}", 1, "barrier or a state machine")
+        check.equal("and nothing was written", list(contents(mirror.new)), [key])
+        mirror.start("--prune", "--all-keys")
+        mirror.arrives()
+
+
 def compacted(run, check):
     mirror = Mirror(run)
     put(mirror.old, b"stays")
@@ -241,7 +254,7 @@ def large(run, check):
 
 
 PARTS = {part.__name__: part for part in (leased_at_source, leased_at_destination, copy_back, restarted, late_write, other_writers,
-                                          write_only, compacted, replaced_destination, full_quota, large)}
+                                          write_only, patterns, compacted, replaced_destination, full_quota, large)}
 
 if __name__ == "__main__":
     parser = shards.parser(__doc__, PARTS)

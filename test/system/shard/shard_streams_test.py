@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""A split or a live import does not part streams from their keys unless that is accepted, and never cuts a state machine in two."""
+"""A split or a live import does not part streams from their keys unless that is accepted, and never cuts a pattern in two."""
 import json
 import os
 import sys
@@ -54,6 +54,14 @@ def state_machines(run, check):
     shards.split(run, b"app/visits/results/", source, target).finish()
 
 
+def barriers(run, check):
+    source, target = shards.start(run), shards.start(run)
+    put(source.members[0].api, b"app/run", b"phase 2")
+    for prefix in b"app/run/", b"app/run/2", b"app/run/2/":
+        refused(check, f"the prefix {prefix} would cut a barrier in two", shards.split(run, prefix, source, target), 'barrier "app/run"')
+    shards.split(run, b"app/run/results/", source, target).finish()
+
+
 def late_stream(run, check):
     source, target = shards.start(run), shards.start(run)
     relay = shards.Relay(run, source, "before", "Freeze")
@@ -64,7 +72,7 @@ def late_stream(run, check):
     check("the source still accepts writes", shards.writable(PREFIX, source, target) == [source])
 
 
-PARTS = {part.__name__: part for part in (streams, state_machines, late_stream)}
+PARTS = {part.__name__: part for part in (streams, state_machines, barriers, late_stream)}
 
 if __name__ == "__main__":
     shards.main(PARTS, shards.parser(__doc__, PARTS).parse_args())
