@@ -168,7 +168,9 @@ static void check_reads(struct tree_link *link, const struct tree_asked *asked,
         require(link, right, "tree", "a read finds something else than there is");
         if (f->read.verb >= ZNODE_REWATCH_DATA) {
             unsigned event = rewatch(watch_at(link, node), f->read.verb, v, asked->since);
-            missed = event != 0 ? hash_bytes(missed + event, node->path) : missed;
+            bool is_hidden = v != NULL && !may(link, v->rights, ZNODE_MAY_READ);
+            if (event != 0 && !is_hidden)
+                missed = hash_bytes(missed + event, node->path);
         }
     }
     require(link, missed == link->missed, "event", "setWatches does not tell what was missed");
