@@ -778,7 +778,7 @@ DISCOVERING = [
     "limit set --host 192.0.2.1 --writes 5", "limit list", "limit sync --from m2", "limit remove --host 192.0.2.1", "alarm disarm",
     "snapshot save {k}.db", "backup {k}", "archive retire", "plan 'rtt from {m1}' 'rtt m2 m3 1ms' 'layout m1 m2 m3'",
     "shard list", "upgrade finish", "member remove m3"]
-SPLIT_INTO = "shard split moved/ --endpoints {plain} --to {m1} --to-cacert {ca} --to-user {root}"
+SPLIT_INTO = "shard split moved/ --endpoints {plain} --to {m1} --to-cacert {ca} --to-user {root} --accept=tls"
 ARCHIVE = "archive run {k} --no-encryption --flush-interval 100ms"
 PRUNE = "apply {folder} --prune --dry-run"
 

@@ -193,7 +193,7 @@ def apply(run, check):
     save_both("before.db")
     says(check, "a split", source.client(
         "shard", "split", NAME, "--to", f"https://{host(2)}:{target.ports[0]}", "--to-cacert", target.path("secrets/client-ca.crt"),
-        "--to-user", f"root:{target.password('root')}"), 0)
+        "--to-user", f"root:{target.password('root')}", "--accept=tls"), 0)
     save_both("after.db")
     for site, number, harm in sides:
         unaware = site.read("bootstrapped")
