@@ -134,10 +134,10 @@ static void check_newer_data(struct import *import, const struct evidence *evide
                       "%s, and %s. If clients have switched over, do not import again. To delete "
                       "or overwrite it anyway, add --overwrite",
                       changes.text, reason);
-    else if (guarded && evidence->filled && !evidence->unsure &&
-             !options_bool(import->options, "replace"))
-        check_finding(import, FINDING_PROBLEM, "newer_data", "%s. To undo that, add --replace",
-                      changes.text);
+    else if (guarded && evidence->filled && !options_bool(import->options, "replace"))
+        check_finding(import, FINDING_PROBLEM, "newer_data", "%s. %s, add --replace", changes.text,
+                      evidence->unsure ? "If no client has written to this cluster"
+                                       : "To undo that");
     else
         check_finding(import, FINDING_WARNING, "newer_data",
                       "%s. This run deletes or overwrites what is newer", changes.text);

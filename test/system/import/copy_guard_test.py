@@ -220,7 +220,9 @@ def used_while_unfinished(t):
     t.source.put(t.port, "new0", b"v")
     with t.source.client(t.port):
         t.expect("a resumed run spares what clients have written", "", 1, "--overwrite")
+    t.expect("also after they have disconnected", "", 1, "--replace")
     t.check("so their data stays", t.has("new0"))
+    t.expect("until the operator gives it up", "--replace", 0, "1 newer")
 
 
 def repeated_after_rebuild(t):
