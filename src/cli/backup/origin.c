@@ -6,23 +6,16 @@
 
 #include "machine/raise.h"
 
-#include <jansson.h>
-
 static constexpr unsigned KEPT_NAMES_MAX = 1000; /* for files that were written in one second */
 
-static void read_member(const struct bolt_file *file, struct origin *origin)
+static uint64_t hash_first_member(const struct bolt_file *file)
 {
     struct bolt_cursor members;
     struct bytes key;
     struct bytes value;
     if (!bolt_bucket(file, "members", &members) || !bolt_next(&members, &key, &value))
-        return;
-    origin->first_member = hash_bytes(0, key);
-    json_t *member =
-        json_loadb((const char *)value.data, value.size, JSON_DECODE_INT_AS_REAL, NULL);
-    const char *digits = json_string_value(json_object_get(member, DATABASE_LINEAGE));
-    origin->lineage = digits != NULL ? strtoull(digits, NULL, 16) : 0;
-    json_decref(member);
+        return 0;
+    return hash_bytes(0, key);
 }
 
 static uint64_t read_slot(const struct bolt_file *file)
@@ -46,7 +39,8 @@ struct origin origin_of(const char *path)
     if (!file_map(path, &bytes))
         return origin;
     if (bolt_open(bytes, &database.file) == STATUS_OK) {
-        read_member(&database.file, &origin);
+        origin.lineage = database_lineage(&database);
+        origin.first_member = hash_first_member(&database.file);
         origin.term = database_term(&database);
         origin.slot = read_slot(&database.file);
         origin.size = bytes.size;
