@@ -34,7 +34,6 @@ AT_ETCD = ("etcd lock", "Synod lock", "election", "group", "etcd keys")
 SETTING = f"{PREFIX}setting"  # the key that an operator deletes by mistake
 
 # Expected failures
-MACHINE_IS_KEYS = {Finding("state machine", Fault.STUCK): "the record of its snapshot is a plain key, which a copy overwrites"}
 SESSIONS_SURVIVE = {Finding(part, Fault.TWO_HOLDERS): "a session from before is still renewed, although its lock is gone"
                     for part in ("etcd lock", "Consul lock")}
 
@@ -257,11 +256,9 @@ def mirror(rig: Rig) -> None:
 
 
 def mirror_onto_keys(rig: Rig) -> None:
-    """The refusal's other advice. The mirror may still refuse."""
-    back = CopyBack(rig)
-    result = back.mirror("--keep-extra")
-    rig.check("a mirror with --keep-extra runs or refuses", result.status in (0, 1), str(result))
-    rig.verify("after the mirror", expected=MACHINE_IS_KEYS)
+    """The refusal's other advice would overwrite the barrier's phase and the state machine's record with earlier ones."""
+    rig.refuses("a mirror with --keep-extra is refused too", CopyBack(rig).mirror("--keep-extra"), f"{LIVE}barrier", "--dest-prefix")
+    rig.verify("after the refusal")
 
 
 def resume(rig: Rig, start: Callable[[], object], lost_since: float, when: str) -> None:
