@@ -15,7 +15,8 @@ void caller_respond_header(struct call *call, const struct answer *answer, uint6
                                         "Vary",
                                         "Location",
                                         "Allow",
-                                        "Retry-After"};
+                                        "Retry-After",
+                                        HTTP_PAUSED_HEADER};
     struct http_header headers[COUNT_OF(names) + 1] = {{0}};
     struct http_response response = {answer->status, HTTP_TYPE_TEXT, headers, .body.size = size};
     struct arena arena;
@@ -27,6 +28,8 @@ void caller_respond_header(struct call *call, const struct answer *answer, uint6
         if (http_reply_field(answer->reply, names[i], &value))
             headers[count++] = (struct http_header){names[i], arena_string(&arena, value)};
     }
+    if (answer->paused)
+        headers[0] = (struct http_header){HTTP_PAUSED_HEADER, "true"};
     http_respond_header(call, &response);
     arena_release(&arena);
 }
@@ -198,7 +201,8 @@ static void on_request(struct call *call, const struct route_request *request)
     if (reads && take_own_read(agent, call, &message))
         return;
     if (!message.repeatable && call_is_late(call, PAUSE_PATIENCE_MS)) {
-        http_respond_text(call, 500, AGENT_PAUSED);
+        const struct answer refusal = answer_paused();
+        caller_respond(call, &refusal);
     } else if (!call_hold_input(call, request->body.size, 0)) {
         call_fault(call, FAULT_OVERLOADED);
     } else if (!change_accept(agent, call, request->path, &message) &&

@@ -141,8 +141,6 @@ struct message {
     struct call *writer; /* the caller that waits for this write, and outlives it; or NULL */
 };
 
-#define AGENT_PAUSED "This agent was paused. Nothing was changed. Try again."
-
 typedef void link_done_fn(void *owner, const struct http_client *client);
 /* As http_reply_options.on_body. It may abandon the link. */
 typedef void link_piece_fn(void *owner, struct bytes piece, uint64_t left);
@@ -230,7 +228,11 @@ struct answer {
      * The receiver must call link_hand_over or link_abandon. */
     struct link *link;
     uint64_t left;
+    bool paused; /* it is answer_paused */
 };
+
+/* The agent's refusal of a write that has waited through its own pause. */
+struct answer answer_paused(void);
 
 typedef void answer_fn(void *owner, const struct answer *answer);
 

@@ -69,6 +69,12 @@ void agent_request_end_repeats(struct agent_request *request)
     request->message.repeat_until_ms = agent_now();
 }
 
+struct answer answer_paused(void)
+{
+    static const char text[] = "This agent was paused. Nothing was changed. Try again.";
+    return (struct answer){.status = 500, .body = bytes_text(text), .paused = true};
+}
+
 bool answer_shows_outage(const struct answer *answer)
 {
     return answer->status == 500 &&
@@ -146,8 +152,7 @@ static void roam(struct agent_request *request)
 
 static bool refused_after_pause(const struct http_reply *reply)
 {
-    return reply->status == 500 &&
-           bytes_begin(buffer_bytes(&reply->body), bytes_text(GRPC_MEMBER_PAUSED));
+    return http_reply_field(reply, HTTP_PAUSED_HEADER, &(struct bytes){});
 }
 
 /* Status 500 can mean that the member is stopping, is cut off, or has had no leader since its
@@ -256,7 +261,7 @@ static void advance(struct agent_request *request)
         fail_fenced(request);
     } else if (moves && !sent && message->writer != NULL &&
                call_is_late(message->writer, PAUSE_PATIENCE_MS)) {
-        finish(request, (struct answer){.status = 500, .body = bytes_text(AGENT_PAUSED)});
+        finish(request, answer_paused());
     } else if (moves && !spent && (!sent || message->repeatable)) {
         link_abandon(&request->link);
         send_to(request, upstream, now);

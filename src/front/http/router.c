@@ -160,6 +160,8 @@ unsigned http_status_of(enum grpc_code code)
 
 void http_render_failure(struct stream *stream)
 {
+    static const struct http_header paused[] = {{HTTP_PAUSED_HEADER, "true"}, {}};
+    bool is_paused = strcmp(stream_text(stream), failure_paused.text) == 0;
     uint8_t space[256];
     struct buffer header = buffer_over(space, sizeof space);
     const struct http_router *router =
@@ -168,9 +170,9 @@ void http_render_failure(struct stream *stream)
     stream_output_add(stream, bytes_text(stream_text(stream)));
     stream_output_add(stream,
                       bytes_text(stream->text != NULL && !router->exact_errors ? "\n" : ""));
-    http_encode_header(&header,
-                       &(struct http_response){router->status_of(stream->code), HTTP_TYPE_TEXT,
-                                               NULL, stream_unsent(stream)});
+    http_encode_header(
+        &header, &(struct http_response){router->status_of(stream->code), HTTP_TYPE_TEXT,
+                                         is_paused ? paused : nullptr, stream_unsent(stream)});
     stream->ops->metadata(stream, buffer_bytes(&header));
 }
 

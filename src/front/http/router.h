@@ -10,6 +10,9 @@
 #define HTTP_TYPE_TEXT "text/plain; charset=utf-8"
 #define HTTP_TYPE_JSON "application/json"
 #define HTTP_ROUTE_TABLES_MAX 8
+/* Marks the refusal of a write after a pause (failure_paused). Its status alone does not tell a
+ * program that nothing was changed. */
+#define HTTP_PAUSED_HEADER "X-Synod-Paused"
 
 /* A request, as its handler sees it. The bytes are valid until the handler returns. */
 struct route_request {

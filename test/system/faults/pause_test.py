@@ -37,7 +37,6 @@ import resp
 import proxy
 
 BRIEF, LENGTHY = 2.2, 6.5  # seconds, on either side of the 5 s that a client without a deadline is assumed to wait
-REFUSED = "was paused"
 
 
 @contextlib.contextmanager
@@ -114,8 +113,11 @@ class Web:
         return self
 
     def answer(self):
+        """The status, and whether the response says that the write was refused after a pause."""
         reply = self.connection.getresponse()
-        return reply.status, REFUSED in reply.read().decode()
+        text = reply.read().decode()
+        is_consul = reply.status == 500
+        return reply.status, reply.getheader("X-Synod-Paused") == "true" if is_consul else "was paused" in text
 
     def close(self):
         self.connection.close()
@@ -260,6 +262,10 @@ def relays(check, made, member):
     check.equal("a proxy and an agent forward only the writes that are awaited", stored(member, "p-"),
                 {"etcd": ["waiting"], "Consul": ["waiting"]})
     front.stop()
+    with frozen(agent.process):
+        waiting.consul("kv/p-silent")
+        time.sleep(LENGTHY)
+    check.equal("an agent marks its own refusal as a member does", waiting.answer(), (500, True))
     agent.stop()
 
 
