@@ -38,8 +38,24 @@ static const struct compare *draw_guard(struct actor *a)
     return &a->guard;
 }
 
+/* May restrict a CUT, a REMOVE or a CHANGE to one kind of stream, which is sometimes the wrong one.
+ */
+static void perhaps_restrict(struct actor *a)
+{
+    enum command_kind kind = stream_base_kind(a->command.kind);
+    if ((kind != COMMAND_STREAM_CUT && kind != COMMAND_STREAM_CHANGE) ||
+        machine_era(replica_machine(a->replica))->cluster_version < CLUSTER_VERSION_STREAM_KINDS ||
+        !chance(a, 50))
+        return;
+    bool for_queue = a->all->settings[a->stream].queue == chance(a, 70);
+    STREAM_COMMAND(&a->command)->meant_for = for_queue ? STREAM_TYPE_QUEUE : STREAM_TYPE_TOPIC;
+    a->command.kind =
+        kind == COMMAND_STREAM_CUT ? COMMAND_STREAM_TYPED_REMOVE : COMMAND_STREAM_TYPED_CHANGE;
+}
+
 static void submit(struct actor *a)
 {
+    perhaps_restrict(a);
     replica_submit(a->replica, actor_request(a), &a->command);
 }
 

@@ -647,6 +647,19 @@ static enum refusal change_group(const struct group *g, const struct stream_grou
 
 /* --- Commands and their answers -------------------------------------------------------------- */
 
+/* Dead letters go only to a queue here, so no topic counts as a dead-letter stream. */
+static enum refusal type_refusal(const struct stream_model *m, enum command_kind kind,
+                                 uint32_t stream, enum stream_type meant_for)
+{
+    const struct stream_state *s = m->streams[stream];
+    if (!s->exists || meant_for == STREAM_TYPE_ANY)
+        return REFUSAL_NONE;
+    if (m->settings[stream].queue)
+        return meant_for == STREAM_TYPE_TOPIC ? REFUSAL_IS_QUEUE : REFUSAL_NONE;
+    bool removes_nothing = kind == COMMAND_STREAM_CUT && s->length + s->delayed == 0;
+    return meant_for == STREAM_TYPE_QUEUE && !removes_nothing ? REFUSAL_IS_TOPIC : REFUSAL_NONE;
+}
+
 static enum refusal carry_out(struct stream_model *m, enum command_kind exact,
                               const struct stream_command *c)
 {
@@ -655,6 +668,9 @@ static enum refusal carry_out(struct stream_model *m, enum command_kind exact,
     struct group g = group_of(m, c->name, c->group);
     bool needs_stream = kind != COMMAND_STREAM_ADD && kind != COMMAND_STREAM_TAKE &&
                         kind != COMMAND_STREAM_CHANGE && kind != COMMAND_STREAM_BROADCAST;
+    enum refusal mismatch = type_refusal(m, kind, stream, c->meant_for);
+    if (mismatch != REFUSAL_NONE)
+        return mismatch;
     if (kind == COMMAND_STREAM_CUT && guard_fails(m, c->cut.guards, c->cut.guards_count))
         return REFUSAL_GUARD;
     if (needs_stream && !g.s->exists)
