@@ -65,6 +65,10 @@ struct monitor {
     uint64_t backups_aged_ms;      /* the uptime at which the backups' ages were last advanced */
     struct saved_text *archives;   /* see archives.c */
     struct saved_text *quarantine; /* see quarantine.c */
+    struct backup_refusal {
+        uint64_t until_ns;
+        uint64_t progress;
+    } refusals[BACKUP_SNAPSHOT + 1]; /* see refused_backups.c */
     struct link_wait link_wait;
     struct disk_peaks disk_peaks;
     void (*on_linked)(void *owner); /* NULL: the member has not caught up, or it was called */
@@ -90,6 +94,9 @@ void archives_open(struct monitor *m);
 /* Adds the archive in the member's own report, or forgets all if the archiver is retired. */
 void archives_update(struct monitor *m);
 void archives_close(struct monitor *m);
+
+/* refused_backups.c: has this member refused a backup, and none of that kind has succeeded? */
+bool refused_backups_remain(const struct monitor *m);
 
 /* quarantine.c: keeps a diverged member from serving after a restart. */
 void quarantine_open(struct monitor *m);

@@ -111,6 +111,7 @@ static void observe_replica(struct monitor *m)
     observe_size(m);
     observe_limits(m);
     age_backups(m);
+    own->backup_refused = refused_backups_remain(m);
     own->uptime_s = ms_since(m, m->opened_ns) / 1000;
     own->state_age_ms = replica_age(replica, &age_ns) ? age_ns / MILLISECOND + 1 : 0;
     if (!status->installing)
@@ -474,7 +475,7 @@ static uint64_t summary_hash(const struct monitor *m)
     sum = hash_fold(sum, m->own.installing * 4 + m->own.catching_up * 2 + m->own.diverged);
     sum = hash_fold(sum, m->own.rival);
     sum = hash_fold(sum, m->own.limits_digest * 4 + m->own.lost * 2 + m->own.bootstrapping);
-    sum = hash_fold(sum, m->own.directory_lost);
+    sum = hash_fold(sum, m->own.directory_lost * 2 + m->own.backup_refused);
     sum = hash_fold(hash_fold(sum, m->own.limits_hit), m->own.failed_trials);
     sum = hash_fold(sum, m->own.snapshot_sequence * 4 + m->own.archive_state);
     for (enum port port = 0; port < PORTS; port++)

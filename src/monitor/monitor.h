@@ -108,6 +108,8 @@ struct monitor_backup {
 
 /* The members pass the newest report of each kind on to each other. It is not stored on disk. */
 void monitor_report_backup(struct monitor *monitor, const struct monitor_backup *backup);
+/* A client has asked for a backup, which this member may have refused for its protected znodes. */
+void monitor_note_backup(struct monitor *monitor, enum backup_kind kind, bool refused);
 /* Has an archiver reported this archive since the last `synod archive retire`? That is on disk. */
 bool monitor_knows_archive(const struct monitor *monitor, uint64_t archive_id);
 

@@ -98,6 +98,7 @@ static const struct {
     {SHOWN(zookeeper_epoch)},
     {SHOWN(zookeeper_counter)},
     {SHOWN(etcd_port)},
+    {FIGURE(backup_refused)},
 };
 
 static uint64_t figure_at(const struct report *report, size_t index)

@@ -139,7 +139,8 @@ struct report {
     uint64_t zookeeper_files;
     uint64_t zookeeper_epoch;
     uint64_t zookeeper_counter;
-    uint64_t etcd_port; /* 0: unknown, 1: closed, 2: open */
+    uint64_t etcd_port;      /* 0: unknown, 1: closed, 2: open */
+    uint64_t backup_refused; /* 0 or 1: see refused_backups.c */
     char version[32];
     char metrics_url[128];
     uint32_t peers_count;

@@ -89,6 +89,7 @@ static void add_backup(struct summary *s)
                        : own->archive_state == ARCHIVE_STOPPED                       ? LEVEL_NOTICE
                                                                                      : LEVEL_OK;
     level = worse(level, level_of(s, "archive retention"));
+    level = worse(level, level_of(s, "backup refused"));
     end_line(s, "backup", "Backup",
              worse(level, worse(level_of(s, "archive behind"), level_of(s, "archive overdue"))));
 }

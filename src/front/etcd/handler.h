@@ -79,6 +79,7 @@ struct etcd {
     uint64_t reads[READ_KINDS];
     struct list ended_streams; /* whose watches are still being closed */
     struct timer drop_timer;
+    void (*on_snapshot)(struct front *front, bool refused); /* for the status; may be NULL */
     struct protected_log *protected_log; /* see front/synod/protected_log.c; may be NULL */
 };
 

@@ -92,7 +92,10 @@ void backup_stream_begin(struct backup_stream *download, struct call *call,
                          backup_stream_send_fn *send)
 {
     struct front *front = call->front;
-    if (!protected_znodes_visible(call) && znode_any_protected(front_machine(front))) {
+    bool refused = !protected_znodes_visible(call) && znode_any_protected(front_machine(front));
+    if (etcd_of(front)->on_snapshot != NULL)
+        etcd_of(front)->on_snapshot(front, refused);
+    if (refused) {
         protected_znodes_refuse(call);
         return;
     }

@@ -119,6 +119,8 @@ static void on_idle(struct timer *timer)
 static bool may_read_log(struct call *call)
 {
     bool refused = !protected_znodes_visible(call) && protected_log_is_marked(call->front);
+    if (call->front->config.monitor != NULL)
+        monitor_note_backup(call->front->config.monitor, BACKUP_ARCHIVE, refused);
     if (refused)
         protected_znodes_refuse(call);
     return !refused;

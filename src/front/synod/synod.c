@@ -3,6 +3,7 @@
 #include "front/synod/applied.h"
 #include "front/synod/internal.h"
 #include "front/synod/limit_store.h"
+#include "monitor/monitor.h"
 
 /* Methods are looked up in this order, so the busiest come first. */
 const struct grpc_service synod_services[] = {
@@ -52,6 +53,12 @@ void reply_empty(struct call *call, const struct result *result)
     call_reply(call, message_new(&call->front->arena, method_types(call_method(call))->output));
 }
 
+static void on_snapshot(struct front *front, bool refused)
+{
+    if (front->config.monitor != NULL)
+        monitor_note_backup(front->config.monitor, BACKUP_SNAPSHOT, refused);
+}
+
 static void *api_open(struct front *front)
 {
     grpc_open(front, http_page_routes, ETCD_API_VERSION);
@@ -59,7 +66,9 @@ static void *api_open(struct front *front)
         for (const struct method *row = service->methods; row->name != NULL; row++)
             (void)grpc_add_method(front, service, row);
     }
-    return etcd_open(front);
+    struct etcd *etcd = etcd_open(front);
+    etcd->on_snapshot = on_snapshot;
+    return etcd;
 }
 
 static void api_metrics(struct front *front, struct buffer *out)

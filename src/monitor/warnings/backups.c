@@ -1,4 +1,4 @@
-/* Warnings and notices about the archiver and its archive. */
+/* Warnings and notices about the archiver, its archive, and refused backups. */
 #include "monitor/warnings/warnings.h"
 
 bool archive_is_overdue(const struct report *report, uint64_t in_ms)
@@ -100,4 +100,22 @@ void health_find_archive(const struct view *view, struct cluster_health *health)
                               "as much memory as a member, and permission to delete. Once that is "
                               "fixed, restart the archiver or wait for its next attempt.");
     }
+}
+
+void health_find_refused_backups(const struct view *view, struct cluster_health *health)
+{
+    member_set refusing = 0;
+    for (uint32_t i = 0; i < view->configuration->count; i++) {
+        if (view->members[i].reported && view->members[i].report.backup_refused)
+            refusing |= MEMBER_BIT(i);
+    }
+    if (refusing == 0)
+        return;
+    health_warn(health, "backup refused", refusing,
+                "backups are refused: a snapshot or an archive would have revealed protected "
+                "znodes to a client without a login");
+    health_advise(health, "Enable authentication and back up as root, or use a member's Unix "
+                          "socket (--endpoints unix://DATA_DIR/synod.sock), or start the members "
+                          "with --expose-protected-znodes if their client ports are secured.");
+    health_advise(health, "This warning ends with the next such backup, or after 25 hours.");
 }

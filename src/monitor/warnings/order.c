@@ -34,5 +34,6 @@ void health_find_warnings(const struct view *view, struct cluster_health *health
     health_find_imports(view, health);
     health_find_expiry(view, health);
     health_find_limits(view, health);
+    health_find_refused_backups(view, health);
     health_find_archive(view, health);
 }

@@ -21,6 +21,7 @@ void health_find_absent(const struct view *view, struct cluster_health *health);
 void health_find_authentication(const struct view *view, struct cluster_health *health);
 
 /* backups.c */
+void health_find_refused_backups(const struct view *view, struct cluster_health *health);
 void health_find_archive(const struct view *view, struct cluster_health *health);
 
 /* certificates.c */

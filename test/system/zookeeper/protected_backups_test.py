@@ -187,10 +187,35 @@ def archiving(run, check):
     member.stop()
 
 
+def warns(run, member):
+    status = json.loads(synod(run, "status", "--json", "--endpoints", member.endpoint).stdout)
+    return [warning for warning in status["verdict"]["findings"] if warning["kind"] == "backup refused"]
+
+
+def status_warning(run, check):
+    made = run.cluster(name="status")
+    for member in made.members:
+        jute.start(member)
+    jute.wait_listed(made)
+    first, second, third = made.members
+    write(first, ("create", "/vault", SECRET, OWN, 0))
+    check("protected znodes alone cause no warning", not warns(run, third))
+    request(f"{first.client_url}/v3/maintenance/snapshot", {})
+    warning = json.dumps(cluster.wait_until("another member warns", lambda: warns(run, third)))
+    check("a refusal does, with all three ways", all(way in warning for way in ("as root", FLAG, "synod.sock")), warning)
+    check("a snapshot from any member ends it", SECRET in save(run, socket_of(second))
+          and cluster.wait_until("the warning ends", lambda: not warns(run, first)))
+    is_archived(archives.Archive(run, "refused"), first.endpoint)
+    check("a refused archiver causes it too", cluster.wait_until("the warning returns", lambda: warns(run, third)))
+    synod(run, "archive", "retire", "--endpoints", second.endpoint).check_returncode()
+    check("until it is retired", cluster.wait_until("the warning ends", lambda: not warns(run, first)))
+    made.stop()
+
+
 def test(run):
     os.chdir(run.folder)  # a socket's whole path may be too long
     check = cluster.Checks()
-    for part in snapshots, archiving, importing:
+    for part in snapshots, archiving, importing, status_warning:
         part(run, check)
     check.finish()
 
