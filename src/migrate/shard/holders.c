@@ -335,7 +335,7 @@ static void name_leases(struct mover *m, enum verdict verdict, size_t count, str
 
 static void report_holders(struct mover *m, enum verdict verdict, const char *what)
 {
-    char names[520], silent[400] = "";
+    char names[520], silent[420] = "";
     struct text list = text_of(names, sizeof names);
     size_t count = count_of(m, verdict);
     if (count == 0)

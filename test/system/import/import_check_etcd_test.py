@@ -71,7 +71,8 @@ def comparison(run: Any) -> None:
         old, new = start(run, etcd=True), start(run)
         source, target = old.members[0].api, new.members[0].api
         shards.fill(source, b"k/", 100, [shards.grant(source)])
-        ends(f"{mode}: an empty target", imports(run, old, new, *mode, "--check"), 0, "0 problems, 0 warnings", "can begin")
+        warnings = "1 warning" if "--live" in mode else "0 warnings"  # of the lease, whose TTL is too long to watch
+        ends(f"{mode}: an empty target", imports(run, old, new, *mode, "--check"), 0, f"0 problems, {warnings}", "can begin")
         untouched(f"{mode} --check", new)
         ends(f"{mode}: the import", imports(run, old, new, *mode), 0)
         ends(f"{mode}: equal sides", imports(run, old, new, *mode, "--check"), 0, "100 compared, 0 different")
