@@ -9,7 +9,8 @@
  * compare.
  *
  * Invariant: a key that has a lease at the destination is never written or deleted. It may be a
- * lock, which would then have two holders, or never be released.
+ * lock, which would then have two holders, or never be released. The same holds for the keys in
+ * which the destination's patterns record their progress (is_progress).
  */
 #include "migrate/copy/check.h"
 #include "migrate/copy/copier.h"
@@ -45,7 +46,8 @@ struct mirror {
     bool prunes;            /* keys that only the destination has are deleted, */
     bool keeps_extra;       /* or left alone; otherwise they stop the mirror */
     bool copies_leased;
-    bool has_skipped;   /* a leased key of the source, and has said so */
+    bool has_skipped; /* a leased key of the source, and has said so */
+    bool has_skipped_progress;
     struct arena arena; /* holds the transaction that is being built: */
     Etcdserverpb__RequestOp *operations[TXN_OPS_MAX];
     size_t count;
@@ -111,9 +113,34 @@ static void refuse_leased(struct mirror *mirror, const Mvccpb__KeyValue *held)
                 check_name(bytes_pb(held->key)).text, (uint64_t)held->lease);
 }
 
-/* Reads the transaction's keys, and drops the deletions of those with a lease. GUARD_REVISION then
- * also shows that no other key has got one. */
-static void mirror_spare_leased(struct mirror *mirror)
+/* Such a key is neither copied nor changed. A state machine's record names topics, which stay in
+ * their cluster. A barrier's phase looks like data, so it counts only if the destination has keys
+ * of its own. */
+static bool is_progress(const struct mirror *mirror, const Mvccpb__KeyValue *pair)
+{
+    struct bytes value = bytes_pb(pair->value);
+    return machine_is_record(value) || (mirror->keeps_extra && barrier_phase_of(value) != 0);
+}
+
+static bool is_protected(const struct mirror *mirror, const Mvccpb__KeyValue *held)
+{
+    return held->lease != 0 || is_progress(mirror, held);
+}
+
+static void refuse_protected(struct mirror *mirror, const Mvccpb__KeyValue *held)
+{
+    if (held->lease != 0)
+        refuse_leased(mirror, held);
+    else
+        import_fail(&mirror->import, EXIT_CODE_FAILED,
+                    "the destination's key %s belongs to a barrier or a state machine, and was not "
+                    "overwritten. Copy into an empty --dest-prefix",
+                    check_name(bytes_pb(held->key)).text);
+}
+
+/* Reads the transaction's keys, and drops the deletions of protected ones. GUARD_REVISION then also
+ * shows that no other key has become protected. */
+static void mirror_spare_protected(struct mirror *mirror)
 {
     Etcdserverpb__RangeRequest ranges[TXN_OPS_MAX];
     Etcdserverpb__RequestOp reads[TXN_OPS_MAX];
@@ -139,10 +166,11 @@ static void mirror_spare_leased(struct mirror *mirror)
         if (read == NULL ||
             read->response_case != ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)
             import_fail(&mirror->import, EXIT_CODE_FAILED, "malformed response of the destination");
-        else if (read->response_range->n_kvs == 0 || read->response_range->kvs[0]->lease == 0)
+        else if (read->response_range->n_kvs == 0 ||
+                 !is_protected(mirror, read->response_range->kvs[0]))
             mirror->operations[kept++] = mirror->operations[i];
         else if (is_put(mirror->operations[i]))
-            refuse_leased(mirror, read->response_range->kvs[0]);
+            refuse_protected(mirror, read->response_range->kvs[0]);
     }
     mirror->count = kept;
 }
@@ -191,11 +219,15 @@ static bool mirror_send(struct mirror *mirror, unsigned kinds)
 
 static void mirror_commit(struct mirror *mirror)
 {
-    /* Two guards for each key save a round trip, if they fit. */
+    /* Two guards for each key save a round trip, if they fit. They cannot recognize a record or a
+     * phase, which the source deletes under the same name if it runs the same application. */
+    bool may_meet_progress = mirror->keeps_extra;
+    for (size_t i = 0; i < mirror->count; i++)
+        may_meet_progress |= !is_put(mirror->operations[i]);
     bool is_small = 2 * mirror->count <= TXN_OPS_MAX && mirror->bytes <= TXN_BYTES_MAX / 2;
-    bool sent = is_small && mirror_send(mirror, GUARD_REVISION | GUARD_LEASE);
+    bool sent = is_small && !may_meet_progress && mirror_send(mirror, GUARD_REVISION | GUARD_LEASE);
     for (int tries = 0; !sent && mirror->import.code == EXIT_CODE_OK; tries++) {
-        mirror_spare_leased(mirror);
+        mirror_spare_protected(mirror);
         sent = mirror_send(mirror, tries < GUARDED_TRIES ? GUARD_REVISION : GUARD_LEASE);
     }
     if (mirror->import.code == EXIT_CODE_OK)
@@ -251,10 +283,21 @@ static struct bytes after_prefix(const Mvccpb__KeyValue *pair, const char *prefi
  * That blocks a lock for good. */
 static bool mirror_takes(struct mirror *mirror, const Mvccpb__KeyValue *pair)
 {
+    if (is_progress(mirror, pair)) {
+        if (!mirror->has_skipped_progress)
+            print_safely(stderr,
+                         "synod make-mirror: the keys of barriers and state machines, such as %s, "
+                         "are not copied\n",
+                         check_name(bytes_pb(pair->key)).text);
+        mirror->has_skipped_progress = true;
+        return false;
+    }
     if (pair->lease == 0)
         return true;
+    if (key_is_of_lock(bytes_pb(pair->key), pair->lease))
+        return false;
     if (mirror->copies_leased)
-        return !key_is_of_lock(bytes_pb(pair->key), pair->lease);
+        return true;
     if (!mirror->has_skipped)
         print_safely(stderr,
                      "synod make-mirror: keys with a lease, such as %s, are not copied. To copy "
@@ -277,14 +320,14 @@ static const Mvccpb__KeyValue *next_wanted(struct mirror *mirror, struct pages *
 struct pass {
     int64_t revision; /* of the source */
     uint64_t shared;  /* keys that both sides have */
-    uint64_t extra;   /* keys without a lease that only the destination has, */
+    uint64_t extra;   /* unprotected keys that only the destination has, */
     struct check_name first_extra;
 };
 
 static void visit_extra(struct mirror *mirror, const Mvccpb__KeyValue *held, bool writes,
                         struct pass *pass)
 {
-    if (held->lease != 0)
+    if (is_protected(mirror, held))
         return;
     if (pass->extra++ == 0)
         pass->first_extra = check_name(bytes_pb(held->key));
@@ -292,20 +335,13 @@ static void visit_extra(struct mirror *mirror, const Mvccpb__KeyValue *held, boo
         mirror_add(mirror, after_prefix(held, mirror->prefix_new), NULL);
 }
 
-/* An earlier phase would close a barrier again, and another cluster's record names a snapshot that
- * the destination lacks. Only --prune says that the destination's keys are all copies. */
-static bool is_own_progress(const struct mirror *mirror, const Mvccpb__KeyValue *held)
-{
-    struct bytes value = bytes_pb(held->value);
-    return !mirror->prunes && (barrier_phase_of(value) != 0 || machine_is_record(value));
-}
-
-static void refuse_progress(struct mirror *mirror, const Mvccpb__KeyValue *held)
+/* Only the operator knows whether the barrier is in use at the destination. */
+static void refuse_phase(struct mirror *mirror, const Mvccpb__KeyValue *held)
 {
     import_fail(&mirror->import, EXIT_CODE_FAILED,
-                "the destination's key %s belongs to a barrier or a state machine, and was not "
-                "overwritten. Copy into an empty --dest-prefix. If the key is left from an earlier "
-                "run of the mirror, add --prune",
+                "the destination's key %s is a barrier's phase, and was not overwritten. If it is "
+                "left from an earlier run of the mirror, add --prune. If the barrier is in use "
+                "there, copy into an empty --dest-prefix, or add --keep-extra to skip it",
                 check_name(bytes_pb(held->key)).text);
 }
 
@@ -325,10 +361,10 @@ static struct pass mirror_pass(struct mirror *mirror, bool writes)
         pass.shared += order == 0;
         if (order > 0)
             visit_extra(mirror, held, writes, &pass);
-        else if (order == 0 && held->lease != 0)
-            refuse_leased(mirror, held);
-        else if (order == 0 && is_own_progress(mirror, held))
-            refuse_progress(mirror, held);
+        else if (order == 0 && is_protected(mirror, held))
+            refuse_protected(mirror, held);
+        else if (order == 0 && !mirror->prunes && barrier_phase_of(bytes_pb(held->value)) != 0)
+            refuse_phase(mirror, held);
         else if (writes)
             mirror_add(mirror, after_prefix(wanted, mirror->prefix), &wanted->value);
         if (order >= 0)

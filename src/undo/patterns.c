@@ -137,9 +137,12 @@ static const char *machine_reason(struct undo *undo, struct arena *arena,
         return is_or_was_machine(undo, arena, name) ? belongs : nullptr;
     if (!remove_suffix(change->now.key, RECORD_SUFFIX, &name))
         return nullptr;
-    if (machine_is_record(change->now.value))
-        return belongs;
-    if (machine_record_parse(change->then.value, &record) && !is_usable(undo, arena, name, &record))
+    bool was_record = machine_record_parse(change->then.value, &record);
+    bool was_usable = was_record && is_usable(undo, arena, name, &record);
+    /* The current record may have been copied from another cluster, and name no snapshot here. */
+    if (machine_record_parse(change->now.value, &record))
+        return was_usable && !is_usable(undo, arena, name, &record) ? nullptr : belongs;
+    if (was_record && !was_usable)
         return "it names a state machine's snapshot that is gone or unreadable; to bring the key "
                "back, choose the time just before it was lost";
     return nullptr;

@@ -123,10 +123,11 @@ static bool fail(struct feed *feed, const struct grpc_status *status)
     char why[512];
     bool denied = is_denial(status);
     bool unknown = status->code == GRPC_UNIMPLEMENTED;
+    bool lacks_root = denied && status->error != ERROR_OTHER; /* others name their own remedy */
     snprintf(why, sizeof why, "%s%s",
              unknown ? "the server cannot be archived: it is etcd or a proxy; connect to a member"
                      : status->message,
-             denied ? "; archiving needs the root role: set --user, or --cert and --key" : "");
+             lacks_root ? "; archiving needs the root role: set --user, or --cert and --key" : "");
     (void)feed_leave(feed, why);
     feed->refused = denied || unknown;
     return false;

@@ -109,7 +109,8 @@ static const char *reason_to_keep(const char *partial, const char *path, uint64_
     if (old.size == 0)
         return "cannot be read as a snapshot";
     if (!origin_same_history(&new, &old))
-        return "is from another cluster, or from before a restore or the loss of the data";
+        return "is from another cluster, or from before a restore or the loss of the data, or only "
+               "one of the two is an archive's export";
     if (stored_slot != 0 && old.slot <= stored_slot)
         return nullptr;
     if (old.slot > new.slot || origin_revision(path) > origin_revision(partial))

@@ -190,6 +190,8 @@ static bool check_first(struct copier *c)
     etcd_check_data(c, c->request.upto);
     if (c->import->check.only && c->request.upto > 1)
         preflight_compare(c);
+    else if (c->import->check.only)
+        etcd_warn_of_holders(c);
     (void)record_load(c->import);
     check_repeat(c->import);
     return check_conclude(c->import);

@@ -11,5 +11,7 @@ enum exit_code shard_import_live(struct session *target, const struct options *o
 /* holders.c: at the switch, returns once no client renews a lease with keys at the source, or fails
  * the import. */
 void etcd_await_holders(struct copier *c);
+/* For --check, which does not wait. */
+void etcd_warn_of_holders(struct copier *c);
 
 #endif

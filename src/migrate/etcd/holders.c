@@ -105,6 +105,22 @@ static void describe(struct copier *c, const struct suspect *suspect, struct tex
                        "stop its client, and wait for that or revoke the lease there");
 }
 
+void etcd_warn_of_holders(struct copier *c)
+{
+    size_t count;
+    struct suspect *suspects = find_suspects(c, &count);
+    size_t first = 0;
+    while (first < count && !suspects[first].may_be_lock)
+        first++;
+    if (first < count)
+        check_finding(c->import, FINDING_WARNING, "held_locks",
+                      "leases with keys, such as %" PRIx64
+                      ", may be locks: the import finishes only "
+                      "after their clients have stopped renewing them at the source",
+                      (uint64_t)suspects[first].id);
+    free(suspects);
+}
+
 void etcd_await_holders(struct copier *c)
 {
     size_t count;

@@ -59,6 +59,7 @@ def etcd(run, check):
 
     target = Target(run)
     hold(b"lock/1f", 0x1f, 3600)
+    importing(run, target, source.endpoint, "--check").ends(check, "--check warns of a lock", 0, "may be locks")
     importing(run, target, source.endpoint, "--once", "--lock-timeout=1s").ends(
         check, "a lock whose next renewal may not be due yet stops it too", 1, ACCEPT)
     importing(run, target, source.endpoint, "--once", ACCEPT).ends(check, "unless that is accepted", 0, "done")

@@ -182,15 +182,25 @@ def restarted(run, check):
 
 def patterns(run, check):
     record = b'{"format": 1, "position": "1-0", "slot": 0, "sha256": "00"}'
-    for key, older, newer in (b"run", b"phase 2", b"phase 3"), (b"visits/snapshot", record, record.replace(b"1-0", b"2-0")):
+    own = record.replace(b"1-0", b"2-0")
+    for key, theirs, ours, flags in ((b"visits/snapshot", record, own, []), (b"visits/snapshot", record, own, ["--prune", "--all-keys"]),
+                                     (b"run", b"phase 2", b"phase 3", ["--keep-extra"])):
         mirror = Mirror(run)
-        put(mirror.old, key, older)
-        put(mirror.new, key, newer)
-        for flags in [], ["--keep-extra"]:
-            mirror.start(*flags, follows=False).ends(check, f"{key} is refused, with {flags}", 1, "barrier or a state machine")
-        check.equal("and nothing was written", list(contents(mirror.new)), [key])
-        mirror.start("--prune", "--all-keys")
-        mirror.arrives()
+        put(mirror.new, b"k")
+        put(mirror.new, key, ours)
+        put(mirror.old, key, theirs)
+        running = mirror.start(*flags)
+        put(mirror.old, key, theirs)
+        delete(mirror.old, key)
+        put(mirror.old, b"last")
+        cluster.wait_until("the last change arrives", lambda m=mirror: get(m.new, b"last"))
+        check.equal(f"the destination keeps its {key}, with {flags}", contents(mirror.new).get(key), (ours, 0))
+        check("and the mirror says so", "are not copied" in running.output(), running.output())
+        stop(running)
+    put(mirror.old, b"run", b"phase 2")
+    mirror.start(follows=False).ends(check, "without a flag, a phase is refused", 1, "is a barrier's phase")
+    mirror.start("--prune", "--all-keys")
+    mirror.arrives()
 
 
 def compacted(run, check):
