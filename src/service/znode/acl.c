@@ -114,9 +114,12 @@ struct bytes znode_listable_part(const struct machine *machine, struct bytes top
         if (path.data[slash] != '/')
             continue;
         struct bytes ancestor = bytes_of(path.data, max_u64(slash, 1));
-        if (!znode_get(machine, ancestor, &node))
-            break;
-        if (!znode_allows(machine, node.acl, (struct znode_ids){0}, ZNODE_MAY_READ, &effort))
+        /* A missing node may have been protected until it was deleted. */
+        bool lists =
+            znode_get(machine, ancestor, &node)
+                ? znode_allows(machine, node.acl, (struct znode_ids){0}, ZNODE_MAY_READ, &effort)
+                : !znode_was_protected(machine);
+        if (!lists)
             return bytes_of(path.data, slash + 1);
     }
     return path;

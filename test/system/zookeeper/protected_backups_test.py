@@ -115,6 +115,10 @@ def paths(run, check, member):
     check.equal("the dashboard's sessions end the path at the protected node", [path for path in listed if path], [b"/vault/"])
     guess = json.loads(request(url, {"prefix": base64.b64encode(b"/vault/cust").decode()}))
     check("and confirm no guess", not guess.get("sessions"), guess)
+    deleted = "/gone", "/gone/merger", "/gone/merger/plan"
+    write(member, *(("create", path, b"", OWN, 0) for path in deleted), *(("delete", path, -1) for path in reversed(deleted)))
+    tops = [synod(run, "top", "--once", "--json", "--endpoints", at).stdout for at in (socket_of(member), member.endpoint)]
+    check.equal("top hides the paths of a deleted protected tree too", ["merger" in top for top in tops], [True, False])
 
 
 def snapshots(run, check):
