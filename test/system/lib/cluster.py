@@ -23,6 +23,7 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import time
 import traceback
 import urllib.error
@@ -471,23 +472,28 @@ class Run:
         name = os.path.basename(sys.argv[0]).removesuffix(".py")
         self.folder = os.path.join(top, f"{name}-{os.getpid()}")
         os.makedirs(self.folder, exist_ok=True)
-        first, last = (os.environ.get("SYNOD_TEST_PORTS") or wait_until("a free block of ports", self.reserve_ports, 300)).split("-")
-        # Consecutive runs start at different ports, but each can use the whole range.
-        ports = list(range(int(first), int(last) + 1))
-        start = os.getpid() * 37 % len(ports)
-        self.ports = iter(ports[start:] + ports[:start])
+        self.reservations, self.ports_lock = [], threading.Lock()
+        self.ports = self.next_ports()
         self.clusters = []
         self.processes = []
         self.starter = concurrent.futures.ThreadPoolExecutor(1)
         secured = self.system == "synod" and getattr(arguments, "profile", None) == "production"
         self.profile = production.Profile(self) if secured else None
 
+    def next_ports(self):
+        first, last = (os.environ.get("SYNOD_TEST_PORTS") or wait_until("a free block of ports", self.reserve_ports, 300)).split("-")
+        # Consecutive runs start at different ports, but each can use the whole range.
+        ports = list(range(int(first), int(last) + 1))
+        start = os.getpid() * 37 % len(ports)
+        return iter(ports[start:] + ports[:start])
+
     def reserve_ports(self):
         """Returns a range that no other test uses. An abstract socket name holds it until this process exits."""
-        self.reservation = socket.socket(socket.AF_UNIX)
+        reservation = socket.socket(socket.AF_UNIX)
+        self.reservations.append(reservation)
         for first in range(15000, 32000, 1000):
             with contextlib.suppress(OSError):
-                self.reservation.bind(f"\0synod-system-test-ports-{first}")
+                reservation.bind(f"\0synod-system-test-ports-{first}")
                 return f"{first}-{first + 999}"
         return None
 
@@ -495,7 +501,11 @@ class Run:
         """Free ports below the range that the kernel gives to outgoing connections."""
         taken = []
         while len(taken) < count:
-            port = next(self.ports, None)
+            with self.ports_lock:
+                port = next(self.ports, None)
+                if port is None and "SYNOD_TEST_PORTS" not in os.environ:
+                    self.ports = self.next_ports()
+                    continue
             if port is None:
                 raise Failure("the test has used all its ports; set SYNOD_TEST_PORTS to a larger range")
             with socket.socket() as probe:

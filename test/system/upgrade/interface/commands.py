@@ -187,7 +187,7 @@ def waiting_commands(shell: Shell) -> None:
     shell.interrupt("lock held --ttl 60s --json")
     shell.interrupt("elect led me --ttl 60s --json")
     shell.interrupt("backup {dir}/backups --json")
-    shell.interrupt("make-mirror {other} --prefix a --json")
+    shell.interrupt("make-mirror {other} --prefix a --dest-prefix mirrored/a --json")
     party, _ = shell.start("barrier arrive pair --parties 2 --as first --ttl 60s")
     shell.until("barrier show pair --json", containing="first")
     party.terminate()
