@@ -45,7 +45,6 @@ void guard_source(struct import *import, const struct evidence *evidence)
     const char *why = why_replaced(evidence);
     if (import->code != EXIT_CODE_OK || (!evidence->is_target && why == NULL))
         return;
-    bool is_mirror = options_flag(import->options, "dest-prefix") != NULL;
     import->refused = true;
     if (evidence->is_target)
         import_fail(import, import->source->same_cluster_code, "%s", own_source(import, evidence));
@@ -53,11 +52,8 @@ void guard_source(struct import *import, const struct evidence *evidence)
         import_fail(import, EXIT_CODE_FAILED,
                     "the source %s, so it was restored or replaced. The copy was kept, and may "
                     "have changes that the source has lost: check where the source's address "
-                    "leads. %s",
-                    why,
-                    is_mirror
-                        ? "If its data is right, run the command with --prune and without --rev"
-                        : "If its data is right, copy it into a new, empty cluster");
+                    "leads. If its data is right, copy it into a new, empty cluster",
+                    why);
 }
 
 /* --- The target's clients --------------------------------------------------------------------- */

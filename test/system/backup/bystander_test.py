@@ -256,9 +256,9 @@ def mirror(rig: Rig) -> None:
 
 
 def mirror_onto_keys(rig: Rig) -> None:
-    """The refusal's other advice would overwrite the barrier's phase and the state machine's record with earlier ones."""
-    rig.refuses("a mirror with --keep-extra is refused too", CopyBack(rig).mirror("--keep-extra"), f"{LIVE}barrier", "--dest-prefix")
-    rig.verify("after the refusal")
+    """The refusal's other advice must not overwrite the barrier's phase or the state machine's record with earlier ones."""
+    rig.succeeds("a mirror with --keep-extra runs", CopyBack(rig).mirror("--keep-extra"))
+    rig.verify("after the mirror")
 
 
 def resume(rig: Rig, start: Callable[[], object], lost_since: float, when: str) -> None:

@@ -212,6 +212,7 @@ def last_release(run, old):
     site = Site(run, "old").start()
     site.use(site.made.members[0])
     site.save()
+    site.use(site.made.members[0])
     disasters.restore(site.made.members, site.backup, program=old)
     site.start().check_raised("after a restore by the last release")
     site.made.stop()

@@ -463,7 +463,7 @@ def patterns(undo):
     undo.shell(f"synod undo app/sum/ --revision {last} --apply", 0, "1 restored, 1 skipped")
     undo.holds("a deleted record comes back only if its snapshot is complete", "app/sum/", {"app/sum/snapshot": record})
     undo.write({"app/sum/snapshot": json.dumps({**json.loads(record), "sha256": "0" * 64})})
-    undo.shell(f"synod undo app/sum/snapshot --revision {last} --apply", 0, "1 restored")
+    undo.shell(f"synod undo app/sum/snapshot --revision {last} --apply", 0, "1 changed back")
     undo.holds("so does one that another cluster's record has overwritten", "app/sum/", {"app/sum/snapshot": record})
 
     machine.snapshot("kl")

@@ -78,7 +78,9 @@ def is_archived(archive, endpoint, *flags):
 
 
 def what_is_protected(run, check, member):
-    check("a tree without ACLs needs no permission", b"/zookeeper" in save(run, member.endpoint))
+    write(member, ("create", "/public", b"", jute.OPEN, 0))
+    saved = save(run, member.endpoint)
+    check("a tree without ACLs needs no permission", b"/public" in saved, saved[:300])
     for acl, name, refused in (([(1, "world", "anyone"), (31, "ip", "127.0.0.1")], "that all may read", False),
                                ([(30, "world", "anyone")], "that nobody may read", True),
                                ([(1, "world", "anyone"), *OWN], "with a password hash in its ACL", True)):
