@@ -513,7 +513,7 @@ def mirrored(trial: Trial) -> bool:
 
 
 def check_import(trial: Trial) -> None:
-    ours, theirs = (json.loads(site.ask("get imported --json"))["kvs"] for site in (trial.site, trial.others["data"]))
+    ours, theirs = (json.loads(site.ask("get imported --json"))["kvs"] for site in (trial.site, trial.others["origin"]))
     expect(ours == theirs, f"the copy is {ours}, and the original {theirs}")
 
 
@@ -672,8 +672,9 @@ ADMINISTRATION = [
     Row("role delete {k}", before=ROLE, after=("role list", lacks("{k}"))),
 ]
 COPYING = [
-    Row("import {data} --once --source-user {root} --source-cacert {ca} --accept=access_gained,access_lost", check=check_import,
-        prepare=lambda trial: trial.others["data"].ask("put imported 1")),
+    # An import is refused while its source has clients, so it gets a source that no other row uses.
+    Row("import {origin} --once --source-user {root} --source-cacert {ca}", check=check_import,
+        prepare=lambda trial: trial.others["origin"].ask("put imported 1")),
     Row("make-mirror {source} --endpoints {data} --prefix {k} --dest-user {root} --dest-cacert {ca}", until=mirrored,
         prepare=lambda trial: trial.others["data"].ask(trial.fill(OLD))),
     Row("shard split moved/ --to {target}", prepare=seed_source, check=check_split),
@@ -745,7 +746,7 @@ def run_table(run: cluster.Run, report: Report, condition: str) -> None:
     rows = {name: [row for stage in stages for row in stage if wanted(row)] for name, stages in TABLE.items()}
     names = [name for name in TABLE if rows[name]]
     if rows["source"]:
-        names = list({*names, "data", "target"})
+        names = list({*names, "data", "origin", "target"})
     sites: dict[str, Site] = dict(zip(names, each(
         lambda name: Deployment(run, condition) if name == "deployment" else Members(run, condition, name), names, SLEEPING_WORKERS)))
     trials = {row: Trial(row, sites[name], sites) for name in TABLE for row in rows[name]}

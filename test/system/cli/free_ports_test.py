@@ -47,9 +47,10 @@ def member(run, check, name):
     flags = {**LISTENERS, "advertise-client-urls": f"http://{ANY}", "initial-advertise-peer-urls": f"http://{ANY}",
              "advertise-zookeeper-address": ANY, "data-dir": "data"}
     process, got, entries = start(run, name, ["serve", *(f"--{flag}={value}" for flag, value in flags.items())],
-                                  lambda log: log.count("ready to serve") == len(LISTENERS) - 1)
+                                  lambda log: log.count("ready to serve") == len(LISTENERS))  # the socket, but not the peer port
+    ready = [entry["address"] for entry in entries if "ready to serve" in entry["msg"] and not entry["address"].startswith("unix:")]
     check.equal("every listener has reported", sorted(got), sorted(LISTENERS))
-    check.equal("the ready lines have the same ports", sorted(port_of(e["address"]) for e in entries if "ready to serve" in e["msg"]),
+    check.equal("the ready lines have the same ports", sorted(map(port_of, ready)),
                 sorted(port_of(address) for flag, address in got.items() if flag != "listen-peer-urls"))
     for flag, path in (("client", "/health"), ("client-http", "/health"), ("peer", "/version"), ("metrics", "/metrics"),
                        ("zookeeper-admin", "/commands/ruok"), ("consul", "/v1/status/leader")):
