@@ -275,8 +275,8 @@ def rollback(run, check):
             wait_until(f"DNS has {name}", lambda agent=agent, name=name: agent.dig(f"{name}.service.consul") == "10.0.0.7")
         direct = made.members[0].http
         reply = direct.put("catalog/register", {"Node": "x", "Address": "x", "Check": {"Name": "c", "Definition": {"TCP": "x:1"}}})
-        check.equal("a definition is dropped before the upgrade is finished",
-                    (reply.status, direct.get("health/node/x").json()[0]["Definition"]), (200, {}))
+        check.equal("a check's definition is kept",
+                    (reply.status, direct.get("health/node/x").json()[0]["Definition"]), (200, {"TCP": "x:1"}))
     check("the members have agreed on the state", "Healthy" in Admin(run, made.members[0])("status"))
 
 

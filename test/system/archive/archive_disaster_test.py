@@ -181,6 +181,7 @@ def restores_and_a_wipe(run, check):
               (now, seen))
         seen = now
     last = archive.wait_covered()
+    os.remove(f"{run.folder}/out.db")  # an export from before the restore would be kept, with a warning
     check.equal("`latest` is the restored cluster, without a warning", replay.export(archive, "--as-of=latest").stderr, "")
 
     for _ in range(2):
