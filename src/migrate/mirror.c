@@ -15,7 +15,6 @@
 #include "migrate/copy/check.h"
 #include "migrate/copy/copier.h"
 #include "migrate/import.h"
-#include "migrate/lock_key.h"
 #include "migrate/migrate.h"
 #include "service/lock/keys.h"
 #include "session/machine_record.h"
@@ -294,7 +293,7 @@ static bool mirror_takes(struct mirror *mirror, const Mvccpb__KeyValue *pair)
     }
     if (pair->lease == 0)
         return true;
-    if (key_is_of_lock(bytes_pb(pair->key), pair->lease))
+    if (lock_key_name(bytes_pb(pair->key), pair->lease, &(struct bytes){}))
         return false;
     if (mirror->copies_leased)
         return true;

@@ -37,6 +37,7 @@ static const struct options_spec spec = {
         "and those of one revision atomically (up to 128 keys or 1 MiB). Revisions, users and\n"
         "keys with a lease are not copied. A key that has a lease at the destination is never\n"
         "changed. Other keys that only the destination has need --prune or --keep-extra.\n"
+        "A state machine's record is neither copied nor changed.\n"
         "Runs until Ctrl-C or until a write fails, and then prints the --rev to resume from.\n"
         "Once it has started, it waits for a source that becomes unreachable. It stops if either\n"
         "side was restored or replaced, or if the source has not reached "

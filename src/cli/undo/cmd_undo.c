@@ -45,7 +45,7 @@ static const struct options_spec spec = {
         "ConfigMap or Endpoints that holds an election, unless PREFIX is its whole key, and a\n"
         "prefix that has moved to another shard.\n"
         "A barrier's phase and a state machine's keys are skipped too. A state machine's deleted\n"
-        "record comes back only if its snapshot and log are still complete.\n"
+        "or overwritten record comes back only if its snapshot and log are still complete.\n"
         "A compacted time needs --from (see synod help archive).\n"
         "Exit codes: 0 success, 1 conflicts or an error, 2 usage error, 4 cannot connect\n"
         "(nothing was written), 5 lost the cluster while writing (run the printed command).\n",

@@ -5,7 +5,7 @@
  * the TTL, or half of it at the latest. So a lease that is past half of its TTL has no holder. */
 #include "migrate/copy/locks.h"
 #include "migrate/etcd/etcd.h"
-#include "migrate/lock_key.h"
+#include "service/lock/keys.h"
 #include "store/import_leases.h"
 
 #include <stdlib.h>
@@ -33,7 +33,7 @@ static uint64_t now_ms(void)
 static bool has_lock_key(const Etcdserverpb__LeaseTimeToLiveResponse *lease)
 {
     for (size_t i = 0; i < lease->n_keys; i++) {
-        if (key_is_of_lock(bytes_pb(lease->keys[i]), lease->id))
+        if (lock_key_name(bytes_pb(lease->keys[i]), lease->id, &(struct bytes){}))
             return true;
     }
     return false;

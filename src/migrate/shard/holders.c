@@ -13,7 +13,7 @@
  */
 #include "migrate/shard/mover.h"
 
-#include "migrate/lock_key.h"
+#include "service/lock/keys.h"
 #include "store/import_leases.h"
 
 #include <stdlib.h>
@@ -208,7 +208,8 @@ static void take_sample(struct holder *holder, const Etcdserverpb__LeaseTimeToLi
     holder->has_keys = lease->n_keys > 0;
     holder->has_lock = false;
     for (size_t i = 0; i < lease->n_keys && !holder->has_lock; i++)
-        holder->has_lock = key_is_of_lock(bytes_pb(lease->keys[i]), holder->lease);
+        holder->has_lock =
+            lock_key_name(bytes_pb(lease->keys[i]), holder->lease, &(struct bytes){});
 }
 
 static struct synod_task *start_query(struct mover *m, int64_t lease)

@@ -106,6 +106,7 @@ def leased_at_source(run, check):
     mirror = Mirror(run)
     lease = shards.grant(mirror.old)
     put(mirror.old, b"lock/%x" % lease, lease=lease)
+    put(mirror.old, b"semaphore/~%x.2" % lease, lease=lease)
     put(mirror.old, b"leader", lease=lease)
     put(mirror.old, b"plain at first")
     running = mirror.start()
@@ -116,7 +117,7 @@ def leased_at_source(run, check):
     check("the mirror says so", "--copy-leased" in running.output(), running.output())
     stop(running)
     mirror.start("--copy-leased")
-    check.equal("--copy-leased takes all but the lock's", list(contents(mirror.new)), [b"k", b"later", b"leader", b"plain at first"])
+    check.equal("--copy-leased takes all but the locks'", list(contents(mirror.new)), [b"k", b"later", b"leader", b"plain at first"])
 
 
 def leased_at_destination(run, check):
